@@ -44,7 +44,7 @@ from bench.rack import PORT, USER, Rack, Target, targets
 from metalswarm.bmc.pool import BmcPool
 from metalswarm.errors import MetalError
 from metalswarm.settings.access import BmcAddress, BmcProtocol
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import Limits
 from metalswarm.wait import Run
 from tools.cache import ROOT

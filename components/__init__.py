@@ -4,7 +4,7 @@
 """
 
 from metalswarm.compat.modules import redirect_package
-from metalswarm.workstation import refuse_windows
+from metalswarm.local.workstation import refuse_windows
 
 refuse_windows()
 redirect_package(__name__)

@@ -10,7 +10,7 @@ import pulumi
 from metalswarm.components.internal.secrecy import kept_secret, stack_file_secrecy
 from metalswarm.providers.host_ready import HostReady
 from metalswarm.settings.access import Access
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 
 if TYPE_CHECKING:
     from pulumi_command.remote import ConnectionArgs

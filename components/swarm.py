@@ -11,8 +11,8 @@ import pulumi
 from metalswarm.components.internal.collection import Component
 from metalswarm.components.internal.docker_provider import docker_provider
 from metalswarm.components.internal.fleet import BuiltFleet
-from metalswarm.settings.in_code import swarm_document
-from metalswarm.settings.in_components import Kind
+from metalswarm.settings.reading.in_code import swarm_document
+from metalswarm.settings.reading.in_components import Kind
 
 if TYPE_CHECKING:
     from pulumi_docker import Provider

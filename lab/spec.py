@@ -13,7 +13,7 @@ from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 from pathlib import Path
 
 from metalswarm.errors import InputError, MetalError
-from metalswarm.workstation import user_cache
+from metalswarm.local.workstation import user_cache
 
 __all__ = [
     "CHECKOUT",

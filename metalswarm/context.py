@@ -15,7 +15,7 @@ from metalswarm.cluster.rollout_state.registrations import RegistrationsFile
 from metalswarm.cluster.rollout_state.slots import RolloutSlots
 from metalswarm.errors import SILENT, HostError, HostFault, MetalError
 from metalswarm.settings.access import Access
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import Fleet
 from metalswarm.wait import Run
 
@@ -130,7 +130,7 @@ class _Pools:
             return self._ssh
 
     def _suspect(self, access: Access, answered: Collection[str]) -> Suspicion | None:
-        from metalswarm.settings.features import feature_modules
+        from metalswarm.settings.models.features import feature_modules
 
         suspicions = (module.suspect(self._fleet, access, answered) for module in feature_modules("silence").values())
         return next(filter(None, suspicions), None)

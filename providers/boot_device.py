@@ -22,7 +22,7 @@ from metalswarm.runtime.provider import leftovers
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.provider.stack_state import read_architecture
 from metalswarm.settings.codec import decode
-from metalswarm.settings.installation import InstallSpec
+from metalswarm.settings.sections.installation import InstallSpec
 
 if TYPE_CHECKING:
     from metalswarm.machine.records import Entry

@@ -13,7 +13,7 @@ from metalswarm.providers.resource import HostResource
 from metalswarm.rollout.change import Operation
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.codec import decode, encode
-from metalswarm.settings.installation import BootSpec, System
+from metalswarm.settings.sections.installation import BootSpec, System
 from metalswarm.settings.spec import Fleet
 from metalswarm.wait import Run
 
@@ -88,7 +88,7 @@ def _current(image: dict[str, Any]) -> dict[str, Any]:
     name = _REPLACED.get(image["url"])
     if name is None:
         return image
-    from metalswarm.settings.boot_model import SYSTEMS
+    from metalswarm.settings.models.boot_model import SYSTEMS
 
     current: dict[str, Any] = encode(SYSTEMS[name].resolve())
     return current

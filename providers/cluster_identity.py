@@ -10,7 +10,7 @@ from pulumi.dynamic import CheckFailure, Resource
 from metalswarm.consul.plan import lowered, raised
 from metalswarm.providers.resource import HostResource
 from metalswarm.runtime.provider.process import process
-from metalswarm.settings.seeds import split_number
+from metalswarm.settings.secrets.seeds import split_number
 from metalswarm.settings.spec import Identity
 
 __all__ = ["ClusterIdentity"]

@@ -15,8 +15,8 @@ from pulumi.dynamic import CheckFailure, CheckResult, Resource
 from metalswarm.actions import Line
 from metalswarm.cluster.diff import plain
 from metalswarm.compose.consul import untrusted_rotations
-from metalswarm.compose.handovers import describe_handovers
 from metalswarm.compose.history import lost_dotenvs
+from metalswarm.compose.previews.handovers import describe_handovers
 from metalswarm.deployment.record import Record, plans_in, services_in, stack_of, with_consul_in
 from metalswarm.deployment.stopped import describe_retry, describe_stopped, retried_in
 from metalswarm.errors import MetalError, PlanRefused
@@ -24,7 +24,7 @@ from metalswarm.machine.plan import OFF
 from metalswarm.providers.resource import HostResource
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.server.unfinished import Unfinished
-from metalswarm.volumes.announce import describe_binding
+from metalswarm.volumes.previews.announce import describe_binding
 
 __all__ = ["DockerStacks"]
 
@@ -52,14 +52,14 @@ class DockerStacksProvider(HostResource):
         return [CheckFailure("", refusal) for refusal in refusals]
 
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
-        from metalswarm.compose.names import HTTPS, PORTAINER
+        from metalswarm.compose.syntax.names import HTTPS, PORTAINER
         from metalswarm.deployment.deploy import deploy_stacks
         from metalswarm.features.https.gate import RouteGate
         from metalswarm.features.https.release import await_managers, provide_certificates
         from metalswarm.portainer.registration import register
         from metalswarm.portainer.update import prepare_update
-        from metalswarm.swarm.gates import wait_formed
-        from metalswarm.volumes.update import ClusterVolumes
+        from metalswarm.swarm.membership.gates import wait_formed
+        from metalswarm.volumes.updating.update import ClusterVolumes
 
         if before.get("condition") == OFF:
             wait_formed(process.ctx(str(props["owner"])), str(props["cluster"]))
@@ -122,7 +122,7 @@ class DockerStacksProvider(HostResource):
     def refresh(self, props: dict[str, Any]) -> dict[str, Any]:
         from metalswarm.consul.stack_tokens import stacks_with_wrong_tokens
         from metalswarm.deployment.deploy import hosts_without_images, observe_services
-        from metalswarm.volumes.update import ClusterVolumes
+        from metalswarm.volumes.updating.update import ClusterVolumes
 
         ctx, cluster = process.ctx(str(props["owner"])), str(props["cluster"])
         services = observe_services(ctx, cluster, props["stacks"])
@@ -157,7 +157,7 @@ class DockerStacksProvider(HostResource):
     def delete_remote(self, props: dict[str, Any]) -> None:
         from metalswarm.consul.stack_tokens import revoke_unused
         from metalswarm.deployment.deploy import remove_stacks
-        from metalswarm.volumes.update import ClusterVolumes
+        from metalswarm.volumes.updating.update import ClusterVolumes
 
         ctx, cluster = process.ctx(str(props["owner"])), str(props["cluster"])
         remove_stacks(ctx, cluster, props.get("deployed") or ())

@@ -50,8 +50,8 @@ from metalswarm.runtime.provider.other_stacks import compare_with_other_stacks
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.provider.stack_state import find_empty, has_swarm
 from metalswarm.settings.codec import decode, encode
-from metalswarm.settings.secrecy import Secrecy
-from metalswarm.settings.seeds import refuse_older_seed, split_number
+from metalswarm.settings.secrets.secrecy import Secrecy
+from metalswarm.settings.secrets.seeds import refuse_older_seed, split_number
 from metalswarm.settings.spec import Fleet
 
 if TYPE_CHECKING:
@@ -125,9 +125,9 @@ class FleetPlanProvider(HostResource):
         from metalswarm.features.service import used_features
         from metalswarm.machine.fencing import fence_evicted
         from metalswarm.machine.preflight import check_leavers
-        from metalswarm.settings.credentials import secret_names
+        from metalswarm.settings.secrets.credentials import secret_names
         from metalswarm.swarm.contents import observe_contents
-        from metalswarm.volumes.update import ClusterVolumes
+        from metalswarm.volumes.updating.update import ClusterVolumes
 
         ctx = process.ctx(str(props["owner"]))
         ctx.credentials.check(secret_names(ctx.fleet, contacted=True))
@@ -162,7 +162,7 @@ class FleetPlanProvider(HostResource):
 
     def refresh(self, props: dict[str, Any]) -> dict[str, Any]:
         from metalswarm.swarm.contents import observe_contents
-        from metalswarm.volumes.update import ClusterVolumes
+        from metalswarm.volumes.updating.update import ClusterVolumes
 
         ctx = process.ctx(str(props["owner"]))
         fleet, last = ctx.fleet, read_plan(props, ctx.fleet).fleet

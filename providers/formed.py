@@ -8,10 +8,10 @@ import pulumi
 from pulumi.dynamic import DiffResult, Resource
 
 from metalswarm.cluster.diff import plain
-from metalswarm.manual import manual
+from metalswarm.local.manual import manual
 from metalswarm.providers.resource import HostResource
 from metalswarm.runtime.provider.process import process
-from metalswarm.settings.seeds import rotation_number, seed_name, split_number
+from metalswarm.settings.secrets.seeds import rotation_number, seed_name, split_number
 
 __all__ = ["ConsulFormed", "RingFormed", "SwarmFormed"]
 
@@ -71,9 +71,9 @@ class SwarmFormedProvider(_Formed):
     layer = "swarm"
 
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
-        from metalswarm.swarm.gates import wait_formed
-        from metalswarm.swarm.ingress import ensure_ingress
-        from metalswarm.swarm.maintain import rotate_swarm
+        from metalswarm.swarm.membership.gates import wait_formed
+        from metalswarm.swarm.network.ingress import ensure_ingress
+        from metalswarm.swarm.supervision.maintain import rotate_swarm
 
         ctx, cluster = process.ctx(str(props["owner"])), str(props["cluster"])
         wait_formed(ctx, cluster)

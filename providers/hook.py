@@ -70,7 +70,7 @@ class HookProvider(FeatureResource):
 
     def delete_remote(self, props: dict[str, Any]) -> None:
         from metalswarm.rollout.hooks import end_hook, revert_hook
-        from metalswarm.settings.hooks import find_hook
+        from metalswarm.settings.models.hooks import find_hook
 
         ctx, host, name = process.ctx(str(props["owner"])), str(props["host"]), str(props["hook"])
         wanted = ctx.fleet.hosts.get(host) if process.leaving(host) is DeleteReason.DESTROYED else None

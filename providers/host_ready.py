@@ -43,7 +43,7 @@ class HostReadyProvider(FeatureResource):
         from metalswarm.machine.lifecycle import begin_incarnation
         from metalswarm.rollout.system import change_system, passed_moments
         from metalswarm.runtime.provider.partial import left_out_layers
-        from metalswarm.volumes.leftovers import check_takeover
+        from metalswarm.volumes.inspecting.leftovers import check_takeover
 
         owner = str(props["owner"])
         ctx = process.ctx(owner)
@@ -143,7 +143,7 @@ class HostReady(Resource, module="metalswarm", name="HostReady"):
 
 
 def _report_leftovers(props: dict[str, Any], ctx: Context, access: Access, owner: str) -> None:
-    from metalswarm.volumes.leftovers import report_leftovers
+    from metalswarm.volumes.inspecting.leftovers import report_leftovers
 
     fate = _fate(ctx, props)
     if fate in (OnLeave.KEEP, OnLeave.OFF):

@@ -43,7 +43,7 @@ def await_successors(props: dict[str, Any]) -> None:
     It cannot leave without them, and they may need that slot first, for example to restart Docker.
     """
     from metalswarm.rollout.successors import await_new_servers
-    from metalswarm.swarm.gates import await_new_managers
+    from metalswarm.swarm.membership.gates import await_new_managers
 
     host = str(props["host"])
     if process.leaving(host) is not DeleteReason.REPLACED or props.get("pending"):
@@ -76,12 +76,12 @@ def leave_swarm(
     """
     from metalswarm.features.service import leave_service, returning_on_failure
     from metalswarm.settings.spec import SwarmSpec
-    from metalswarm.swarm.leave import ensure_removed
+    from metalswarm.swarm.membership.leave import ensure_removed
     from metalswarm.swarm.plan import Role
     from metalswarm.swarm.record import ReachedRecord
     from metalswarm.swarm.spec import NodeSpec
-    from metalswarm.volumes.known import forget_homes
-    from metalswarm.volumes.update import ClusterVolumes
+    from metalswarm.volumes.records.known import forget_homes
+    from metalswarm.volumes.updating.update import ClusterVolumes
 
     host, cluster, access = str(props["host"]), str(props["cluster"]), pinned_access(props)
     facts = ctx.fleet.facts(host)

@@ -47,8 +47,8 @@ class ManagerNodeProvider(HostResource):
 
     def delete_remote(self, props: dict[str, Any]) -> None:
         from metalswarm.stackengine.node import remove_manager_node
-        from metalswarm.swarm.drain import refuse_needed_host
-        from metalswarm.volumes.update import ClusterVolumes
+        from metalswarm.swarm.membership.drain import refuse_needed_host
+        from metalswarm.volumes.updating.update import ClusterVolumes
 
         ctx = process.ctx(str(props["owner"]))
         destroyed = cluster_is_destroyed(ctx, props)

@@ -10,7 +10,7 @@ from metalswarm.features.contract import Member, MemberChange
 from metalswarm.features.network.plan import FEATURE as NETWORK
 from metalswarm.runtime.command import saved_state
 from metalswarm.runtime.provider.process import process
-from metalswarm.settings.layout import addresses_of
+from metalswarm.settings.sections.layout import addresses_of
 
 __all__ = ["admit_host", "dismiss_host"]
 

@@ -20,7 +20,7 @@ class RebalanceProvider(HostResource):
         return f"{props['owner']}/{props['cluster']}/rebalance"
 
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
-        from metalswarm.swarm.maintain import rebalance
+        from metalswarm.swarm.supervision.maintain import rebalance
 
         # Workers that existed when the setting was switched on are not new.
         known = before.get("workers", props["workers"])

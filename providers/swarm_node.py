@@ -39,9 +39,9 @@ class SwarmNodeProvider(HostResource):
         from metalswarm.deployment.turn import between_releases
         from metalswarm.features.service import enter_service, finish_demotion, leave_service, returning_on_failure
         from metalswarm.rollout.rolling import Layer, rolling
-        from metalswarm.swarm.join import ensure_node
+        from metalswarm.swarm.membership.join import ensure_node
         from metalswarm.swarm.record import ReachedRecord
-        from metalswarm.volumes.update import ClusterVolumes
+        from metalswarm.volumes.updating.update import ClusterVolumes
 
         ctx, spec = process.ctx(str(props["owner"])), spec_of(NodeSpec, props)
         # The host leaves the old swarm for a new one only after the data of the only manager was abandoned.

@@ -57,7 +57,7 @@ def compose_bin() -> Iterator[Path]:
     """Give the path of Docker Compose. On a machine without it, Debian's build is unpacked and added to PATH."""
     from lab.install import docker_compose
     from lab.spec import LabSpec
-    from metalswarm.compose.program import find_compose
+    from metalswarm.compose.projects.program import find_compose
     from metalswarm.wait import Run
 
     with pytest.MonkeyPatch.context() as patch:

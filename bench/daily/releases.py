@@ -10,7 +10,7 @@ from itertools import pairwise
 
 from bench.daily.cluster import IMAGES, MANAGER, compose_file, set_image
 from bench.figures import say
-from metalswarm.update_log import read_logs
+from metalswarm.logs.update_log import read_logs
 from tests.lab.stack import LabStack
 from tests.waiting import wait_for
 

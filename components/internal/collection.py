@@ -34,9 +34,9 @@ from metalswarm.runtime.program.internals import (
 from metalswarm.runtime.program.sdk import trim
 from metalswarm.runtime.program.settle import drop_pending
 from metalswarm.runtime.server import SETTINGS
-from metalswarm.settings.in_code import COMPONENT_TYPE, gives_hosts, whole_document
-from metalswarm.settings.in_components import Declared, Kind, components_document
-from metalswarm.settings.secrecy import Secrecy
+from metalswarm.settings.reading.in_code import COMPONENT_TYPE, gives_hosts, whole_document
+from metalswarm.settings.reading.in_components import Declared, Kind, components_document
+from metalswarm.settings.secrets.secrecy import Secrecy
 from metalswarm.settings.spec import Fleet
 
 __all__ = ["Component"]

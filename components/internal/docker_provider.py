@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 import pulumi
 
 from metalswarm.components.internal.secrecy import kept_secret, stack_file_secrecy
-from metalswarm.settings.credentials import Credentials
-from metalswarm.settings.secrecy import Secrecy
-from metalswarm.settings.seeds import seed_name
+from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.settings.secrets.secrecy import Secrecy
+from metalswarm.settings.secrets.seeds import seed_name
 from metalswarm.settings.spec import ClusterSpec, Fleet
 
 if TYPE_CHECKING:

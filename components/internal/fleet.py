@@ -28,8 +28,8 @@ from metalswarm.runtime.command.selected import for_stack
 from metalswarm.runtime.program.registration import skip_dependents
 from metalswarm.runtime.program.turns import take_turns
 from metalswarm.settings.codec import plain_values
-from metalswarm.settings.in_components import Kind
-from metalswarm.settings.secrecy import Secrecy
+from metalswarm.settings.reading.in_components import Kind
+from metalswarm.settings.secrets.secrecy import Secrecy
 from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec, Moment
 
 __all__ = ["SWARM", "BuiltFleet", "Waits", "build_fleet"]

@@ -13,10 +13,10 @@ import pulumi
 
 from metalswarm.cluster.fleet_plan import FleetPlan
 from metalswarm.cluster.quorum import abandons_data
-from metalswarm.compose.names import secret_name
 from metalswarm.compose.normal_form import has_docker, normalise_here
 from metalswarm.compose.output_cache import OutputCache
 from metalswarm.compose.prepare import prepare_stacks
+from metalswarm.compose.syntax.names import secret_name
 from metalswarm.compose.values import digest_logins, read_values
 from metalswarm.errors import SettingsError
 from metalswarm.features.backups.login import check_logins
@@ -24,7 +24,7 @@ from metalswarm.features.timer_inputs import has_schedules, with_timers
 from metalswarm.runtime.program.emptied import hosts_registered
 from metalswarm.runtime.program.last_plans import last_plans_of
 from metalswarm.settings.codec import encode
-from metalswarm.settings.credentials import Credentials, secret_names
+from metalswarm.settings.secrets.credentials import Credentials, secret_names
 from metalswarm.settings.spec import ClusterSpec, Fleet
 
 __all__ = [

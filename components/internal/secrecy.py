@@ -16,8 +16,8 @@ import pulumi
 import yaml
 
 from metalswarm.settings.codec import encode
-from metalswarm.settings.saved_secrets import OURS
-from metalswarm.settings.secrecy import NAMES, Secrecy, secure_values
+from metalswarm.settings.secrets.saved_secrets import OURS
+from metalswarm.settings.secrets.secrecy import NAMES, Secrecy, secure_values
 
 __all__ = ["argument_secrecy", "encrypt_inputs", "kept_secret", "stack_file_secrecy"]
 

@@ -24,10 +24,10 @@ from metalswarm.runtime.program.internals import parallel_operations
 from metalswarm.runtime.program.settle import settle
 from metalswarm.runtime.provider.unsaved import warnings
 from metalswarm.runtime.server import SECRECY
+from metalswarm.settings.checking.exposure import exposure_warnings
 from metalswarm.settings.codec import encode
-from metalswarm.settings.exposure import exposure_warnings
 from metalswarm.settings.load import load_fleet, warn_of_ignored
-from metalswarm.settings.secrecy import Secrecy
+from metalswarm.settings.secrets.secrecy import Secrecy
 from metalswarm.settings.spec import Fleet
 
 

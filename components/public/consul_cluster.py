@@ -12,7 +12,7 @@ from metalswarm.components.internal.fleet import BuiltFleet
 from metalswarm.components.internal.references import addresses
 from metalswarm.components.public.docker_host import DockerHost, host_names
 from metalswarm.consul.spec import HTTPS_PORT
-from metalswarm.settings.in_components import Kind
+from metalswarm.settings.reading.in_components import Kind
 from metalswarm.settings.spec import ClusterSpec
 
 

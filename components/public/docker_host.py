@@ -14,7 +14,7 @@ from metalswarm.components.internal.fleet import BuiltFleet, Waits
 from metalswarm.components.internal.references import checked, shown
 from metalswarm.docker.spec import TLS_PORT
 from metalswarm.settings.access import with_port
-from metalswarm.settings.in_components import Kind
+from metalswarm.settings.reading.in_components import Kind
 from metalswarm.settings.spec import EngineRule
 
 if TYPE_CHECKING:

@@ -16,9 +16,9 @@ from metalswarm.components.public.docker_host import DockerHost, host_names
 from metalswarm.components.public.swarm_cluster import SwarmCluster
 from metalswarm.errors import SettingsError
 from metalswarm.runtime.program.internals import whole_config
-from metalswarm.settings.credentials import Credentials
-from metalswarm.settings.in_components import Declared, Kind
-from metalswarm.settings.secrecy import Secrecy
+from metalswarm.settings.reading.in_components import Declared, Kind
+from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.settings.secrets.secrecy import Secrecy
 from metalswarm.stackengine.spec import WEB_PAGE, WEB_PORT
 
 if TYPE_CHECKING:

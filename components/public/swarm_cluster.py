@@ -12,7 +12,7 @@ from metalswarm.components.internal.references import checked
 from metalswarm.components.public.consul_cluster import ConsulCluster
 from metalswarm.components.public.docker_host import DockerHost, host_names
 from metalswarm.components.swarm import SwarmComponent
-from metalswarm.settings.in_components import Kind
+from metalswarm.settings.reading.in_components import Kind
 
 if TYPE_CHECKING:
     from metalswarm.components.arguments import SwarmClusterArgs

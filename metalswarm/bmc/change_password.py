@@ -28,7 +28,7 @@ from metalswarm.bmc.pool import BmcCredentials, BmcPool
 from metalswarm.cluster.verdict import Refuse
 from metalswarm.errors import BmcError, BmcFault, SettingsError
 from metalswarm.settings.access import BmcAddress
-from metalswarm.settings.credentials import BmcLogin
+from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Deadline
 
 __all__ = ["ensure_password"]

@@ -10,7 +10,7 @@ from typing import Protocol, runtime_checkable
 from metalswarm.bmc.errors import failure, other_policy
 from metalswarm.errors import BmcFault
 from metalswarm.settings.access import BmcAddress
-from metalswarm.settings.credentials import BmcLogin
+from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.settings.spec import PowerRestore
 from metalswarm.wait import Deadline
 

@@ -12,7 +12,7 @@ from metalswarm.bmc.errors import AGAIN, failure
 from metalswarm.bmc.rmcp.udp import Endpoint
 from metalswarm.errors import BmcError, BmcFault, Cancelled
 from metalswarm.settings.access import BmcAddress
-from metalswarm.settings.credentials import BmcLogin
+from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Deadline, Run
 
 __all__ = ["FailedLogins", "RateLimit", "SessionLimits"]

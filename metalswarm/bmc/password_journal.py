@@ -15,9 +15,9 @@ from metalswarm.bmc.errors import AGAIN, failure
 from metalswarm.bmc.ipmi.users import LONGEST_PASSWORD
 from metalswarm.cluster.verdict import Refuse
 from metalswarm.errors import BmcFault, MetalError
-from metalswarm.local_files import needed, reason
+from metalswarm.local.local_files import needed, reason
 from metalswarm.settings.access import BmcAddress
-from metalswarm.settings.credentials import BmcLogin
+from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Deadline, Pending, wait_until
 
 __all__ = [

@@ -30,7 +30,7 @@ from metalswarm.bmc.rmcp.session import Session
 from metalswarm.bmc.rmcp.udp import Endpoint, Unreachable, resolve
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress, BmcProtocol, IpmiDriver
-from metalswarm.settings.credentials import BmcLogin
+from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Deadline, Run
 
 __all__ = ["BmcCredentials", "BmcPool"]

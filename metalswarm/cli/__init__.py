@@ -2,7 +2,7 @@
 
 import signal
 
-from metalswarm.workstation import refuse_windows
+from metalswarm.local.workstation import refuse_windows
 
 __all__ = ["start"]
 

@@ -16,16 +16,16 @@ from metalswarm.commands.adopt.render import remarks, report_text
 from metalswarm.commands.adopt.settings import AdoptOptions, adopted
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault, InputError, SettingsError
-from metalswarm.local_files import check_folder, create_files, refuse_existing
+from metalswarm.local.local_files import check_folder, create_files, refuse_existing
 from metalswarm.project.new_project import missing_parts, name_for, program_edits
 from metalswarm.project.pulumi_cli import find_project, project_name
 from metalswarm.settings.access import Access, Jump, with_port
-from metalswarm.settings.credentials import Credentials
-from metalswarm.settings.inventory import read_inventory
-from metalswarm.settings.inventory_model import JumpModel
+from metalswarm.settings.models.inventory_model import JumpModel
 from metalswarm.settings.problems import Problems
-from metalswarm.settings.render import settings_text
+from metalswarm.settings.reading.inventory import read_inventory
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import Deadlines, DockerSpec, Fleet, HostFacts, Limits, ReadyFloors
+from metalswarm.settings.writing.render import settings_text
 from metalswarm.wait import Run
 
 __all__ = ["app"]

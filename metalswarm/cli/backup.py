@@ -24,7 +24,7 @@ def backup(
     """
     from metalswarm.cli.arguments import context_of
     from metalswarm.commands.cluster_backup.backup import back_up, backup_folder
-    from metalswarm.local_files import check_folder
+    from metalswarm.local.local_files import check_folder
     from metalswarm.project.stack import project_folder
 
     with context_of(stack, cluster) as (ctx, id_):

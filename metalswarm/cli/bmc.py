@@ -49,7 +49,7 @@ def password(
 ) -> None:
     """Set the password of another profile on BMCs, first on one and then on the others in parallel."""
     from metalswarm.context import Context
-    from metalswarm.local_files import check_data
+    from metalswarm.local.local_files import check_data
     from metalswarm.project.stack import open_stack, project_folder
 
     run = begin_run()

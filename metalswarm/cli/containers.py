@@ -17,7 +17,7 @@ from metalswarm.commands.containers.listing import Listing
 from metalswarm.context import Context
 from metalswarm.errors import Cancelled
 from metalswarm.project.stack import Stack, open_context
-from metalswarm.swarm.images import connect
+from metalswarm.swarm.image_supply.images import connect
 from metalswarm.swarm.managers import open_manager
 
 Service = Annotated[str, typer.Argument(help="Service, with or without the name of its Docker stack.")]

@@ -21,14 +21,14 @@ import typer
 from metalswarm.docker.config import tls_context
 from metalswarm.errors import InputError, MetalError
 from metalswarm.features.floating.spec import candidates
-from metalswarm.logged_http import LoggedClient
+from metalswarm.logs.logged_http import LoggedClient
 from metalswarm.pki.authority import Authority, trusted
 from metalswarm.pki.certificates import client_certificate
 from metalswarm.pki.expiry import EXPIRED, expiries_of, renewal_step
 from metalswarm.portainer.console import console_url
 from metalswarm.project.stack import named_cluster, open_stack
 from metalswarm.settings.access import with_port
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec
 from metalswarm.stackengine.spec import WEB_PAGE, WEB_PORT
 

@@ -20,9 +20,9 @@ if TYPE_CHECKING:
     from metalswarm.commands.discover.scan import Discovery, ScanOptions
     from metalswarm.commands.discover.write import Written
     from metalswarm.settings.access import Jump
-    from metalswarm.settings.credentials import Credentials
-    from metalswarm.settings.installation import BootSpec
-    from metalswarm.settings.inventory import Inventory
+    from metalswarm.settings.reading.inventory import Inventory
+    from metalswarm.settings.secrets.credentials import Credentials
+    from metalswarm.settings.sections.installation import BootSpec
 
 __all__ = ["app", "read_credentials"]
 
@@ -90,7 +90,7 @@ def discover(
     """
     from metalswarm.commands.discover.scan import ScanOptions
     from metalswarm.commands.discover.write import left
-    from metalswarm.settings.render import one_line
+    from metalswarm.settings.writing.render import one_line
 
     spec = ScanOptions(
         credentials, port, redfish_port, float(rate), timeout, ca=ca, trust_shown=trust_shown, jump_name=jump
@@ -116,7 +116,7 @@ def discover(
 def _boot_service(interface: str, subnet: str, profile: str) -> BootSpec | None:
     """Describe the boot service that `--boot` runs; None without it."""
     from metalswarm.errors import InputError
-    from metalswarm.settings.installation import BootSpec, Dhcp
+    from metalswarm.settings.sections.installation import BootSpec, Dhcp
 
     if subnet and not interface:
         raise InputError([f"--subnet = {subnet}: has no effect without --boot; allowed: both"])
@@ -212,8 +212,8 @@ def _known(files: list[Path]) -> tuple[Known, ...]:
 
 
 def _inventory(files: list[Path]) -> Inventory:
-    from metalswarm.settings.inventory import read_inventory
     from metalswarm.settings.problems import Problems
+    from metalswarm.settings.reading.inventory import read_inventory
 
     problems = Problems()
     read = read_inventory([str(file) for file in files], Path(), problems)
@@ -225,7 +225,7 @@ def read_credentials(profile: str, stack: str | None, jump: Jump | None = None) 
     """Read the profile from the environment if possible, because a first inventory may exist before any stack."""
     from metalswarm.errors import SettingsError
     from metalswarm.project.stack import open_secrets
-    from metalswarm.settings.credentials import Credentials
+    from metalswarm.settings.secrets.credentials import Credentials
 
     def unset(kind: str, name: str) -> str:
         variable = f"METALSWARM_{kind}_{name.upper().replace('-', '_')}"
@@ -247,7 +247,7 @@ def _tell(found: Discovery, written: Written, write: Path | None) -> None:
     from metalswarm.commands.discover.entries import described
     from metalswarm.commands.discover.match import Verdict
     from metalswarm.commands.discover.write import is_moved
-    from metalswarm.settings.render import one_line
+    from metalswarm.settings.writing.render import one_line
 
     for each in found.matches:
         place = each.found.place

@@ -39,7 +39,7 @@ def push(
     from metalswarm.consul.connect import reachable_hosts
     from metalswarm.docker.archive import find_images
     from metalswarm.settings.validate import known_names
-    from metalswarm.swarm.images import find_outdated, push_images
+    from metalswarm.swarm.image_supply.images import find_outdated, push_images
 
     found = [find_images(image) for image in images]
 
@@ -68,7 +68,7 @@ def remove(
     stack: _Stack = None,
 ) -> None:
     """Remove pushed images from all hosts of a cluster. Hosts that join later do not get them."""
-    from metalswarm.swarm.images import remove_images
+    from metalswarm.swarm.image_supply.images import remove_images
 
     _on_stack(stack, lambda ctx: remove_images(ctx, chosen_cluster(ctx.fleet, cluster), images))
 

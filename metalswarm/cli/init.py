@@ -14,24 +14,24 @@ import typer
 
 from metalswarm.cli.arguments import check_name
 from metalswarm.errors import InputError
-from metalswarm.local_files import create_files, refuse_existing
-from metalswarm.manual import settings_page
+from metalswarm.local.local_files import create_files, refuse_existing
+from metalswarm.local.manual import settings_page
 from metalswarm.project import server_list
 from metalswarm.project.ci_files import ci_files, repository_steps
 from metalswarm.project.encrypted_settings import decrypt_settings
 from metalswarm.project.new_project import PROGRAM_SECRETS, missing_parts, program_edits
 from metalswarm.project.pulumi_cli import find_project, project_name, pulumi_path
-from metalswarm.settings.checks import CONSUL
-from metalswarm.settings.credentials import secret_names, setup_commands
-from metalswarm.settings.fields import is_name
-from metalswarm.settings.initial import Fitness, first_fleet
-from metalswarm.settings.inventory import read_inventory
+from metalswarm.settings.checking.checks import CONSUL
 from metalswarm.settings.load import fleet_of, load_fleet, load_stack_file
 from metalswarm.settings.problems import Problems
-from metalswarm.settings.render import settings_text
+from metalswarm.settings.reading.inventory import read_inventory
+from metalswarm.settings.reading.yaml_files import read_yaml
+from metalswarm.settings.secrets.credentials import secret_names, setup_commands
 from metalswarm.settings.spec import Fleet, HostSpec
 from metalswarm.settings.validate import natural
-from metalswarm.settings.yaml_files import read_yaml
+from metalswarm.settings.values.fields import is_name
+from metalswarm.settings.writing.initial import Fitness, first_fleet
+from metalswarm.settings.writing.render import settings_text
 
 if TYPE_CHECKING:
     from metalswarm.project.setup.ssh import Key

@@ -12,9 +12,9 @@ from metalswarm.cli.ssh import run_attached
 from metalswarm.commands.containers.logs import LogLine, follow_command, read_logs
 from metalswarm.deployment.objects import Entry, id_of, name_of
 from metalswarm.errors import ClusterError
-from metalswarm.swarm.images import connect
+from metalswarm.swarm.image_supply.images import connect
 from metalswarm.swarm.managers import open_manager
-from metalswarm.swarm.scheduled import saved_output
+from metalswarm.swarm.supervision.scheduled import saved_output
 
 app = typer.Typer()
 

@@ -15,8 +15,8 @@ from typer.core import TyperGroup
 from metalswarm.advice import naming_stack
 from metalswarm.cli.help import GROUPS, prepare_help, write_commands
 from metalswarm.cli.streams import prepare_streams
-from metalswarm.debug_log import start_debug_log
 from metalswarm.errors import InputError, MetalError, SettingsError
+from metalswarm.logs.debug_log import start_debug_log
 from metalswarm.project.checkout import CHECKOUT
 
 __all__ = ["app", "main"]

@@ -18,12 +18,12 @@ from metalswarm.cli.interrupt import begin_run
 from metalswarm.commands.discover.write import check_writable
 from metalswarm.commands.doctor.record import ORIGIN, record_bmc
 from metalswarm.errors import BmcError, BmcFault, InputError
-from metalswarm.local_files import write_file
+from metalswarm.local.local_files import write_file
 from metalswarm.project.stack import Stack, open_context, open_stack
 from metalswarm.settings.access import BmcAddress, BmcProtocol
-from metalswarm.settings.fields import Fingerprint, is_name
 from metalswarm.settings.spec import Deadlines
 from metalswarm.settings.validate import named_hosts
+from metalswarm.settings.values.fields import Fingerprint, is_name
 
 __all__ = ["DirectAccess", "save_recording"]
 

@@ -11,7 +11,7 @@ import typer
 
 from metalswarm.cli.status import observe_stack
 from metalswarm.errors import InputError
-from metalswarm.local_files import write_file
+from metalswarm.local.local_files import write_file
 
 __all__ = ["app"]
 
@@ -35,8 +35,8 @@ def report(
     from metalswarm.commands.report.facts import page_of
     from metalswarm.commands.report.page import render_page
     from metalswarm.commands.status.timeline import needs_of
+    from metalswarm.logs.update_log import read_logs
     from metalswarm.project.pulumi_cli import project_folder
-    from metalswarm.update_log import read_logs
 
     if output and not output.parent.is_dir():
         raise InputError(

@@ -7,7 +7,7 @@ from typing import Annotated
 
 import typer
 
-from metalswarm.manual import manual
+from metalswarm.local.manual import manual
 
 __all__ = ["app"]
 

@@ -14,8 +14,8 @@ from metalswarm.commands.proposals.draft import Draft
 from metalswarm.commands.proposals.servers import Kind
 from metalswarm.errors import InputError, SettingsError
 from metalswarm.project.settings_edit import StackSettings, print_difference
-from metalswarm.settings.fields import size_of
 from metalswarm.settings.validate import natural
+from metalswarm.settings.values.fields import size_of
 
 __all__ = ["app"]
 

@@ -16,7 +16,7 @@ from metalswarm.errors import SettingsError
 
 if TYPE_CHECKING:
     from metalswarm.context import Context
-    from metalswarm.settings.credentials import Credentials
+    from metalswarm.settings.secrets.credentials import Credentials
     from metalswarm.settings.spec import Fleet
     from metalswarm.ssh.session import Ssh
     from metalswarm.wait import Run
@@ -115,7 +115,7 @@ def open_hosts(stack: str | None) -> tuple[Fleet, Credentials]:
     """
     from metalswarm.commands.status.last_update import applied_fleet
     from metalswarm.project.stack import Stack, open_secrets, open_stack
-    from metalswarm.settings.credentials import Credentials
+    from metalswarm.settings.secrets.credentials import Credentials
 
     try:
         return open_stack(stack)

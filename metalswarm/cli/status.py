@@ -20,9 +20,9 @@ from metalswarm.commands.status.report import LAYERS, NOT_ASKED, Check, FleetSta
 from metalswarm.commands.status.stacks import StackStatus
 from metalswarm.docker.spec import ACCEPTS_HOSTS
 from metalswarm.errors import InputError
-from metalswarm.local_files import is_locked
+from metalswarm.local.local_files import is_locked
 from metalswarm.settings.validate import known_names, natural
-from metalswarm.volumes.status import VolumeState, VolumeStatus
+from metalswarm.volumes.inspecting.status import VolumeState, VolumeStatus
 
 if TYPE_CHECKING:
     from metalswarm.project.stack import LastUpdate
@@ -90,7 +90,7 @@ def observe_stack(
     from metalswarm.commands.status.observe import observe_fleet
     from metalswarm.project.locks import is_held_by_killed_run
     from metalswarm.project.stack import Stack, open_context, open_last_update, project_folder
-    from metalswarm.volumes.announce import remind_of_limits
+    from metalswarm.volumes.previews.announce import remind_of_limits
 
     run = begin_run()
     last = open_last_update(stack)

@@ -12,10 +12,10 @@ import typer
 import yaml
 
 from metalswarm.compose.deployment import shown_document
-from metalswarm.compose.names import UNREAD_SECRET
 from metalswarm.compose.normal_form import has_docker, normalise_here
 from metalswarm.compose.output_cache import OutputCache
 from metalswarm.compose.prepare import Prepared, prepare_stacks
+from metalswarm.compose.syntax.names import UNREAD_SECRET
 from metalswarm.errors import SettingsError
 from metalswarm.masking import masked
 from metalswarm.project.encrypted_settings import decrypt_settings

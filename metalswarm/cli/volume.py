@@ -15,12 +15,12 @@ from rich.table import Table
 from metalswarm.cli import volume_backups
 from metalswarm.cli.interrupt import begin_run
 from metalswarm.errors import InputError
-from metalswarm.settings.requirements import spell_size
+from metalswarm.settings.sections.requirements import spell_size
 
 if TYPE_CHECKING:
     from metalswarm.context import Context
-    from metalswarm.volumes.leftovers import Leftovers
-    from metalswarm.volumes.listing import Listing
+    from metalswarm.volumes.inspecting.leftovers import Leftovers
+    from metalswarm.volumes.inspecting.listing import Listing
 
 __all__ = ["app"]
 
@@ -68,9 +68,9 @@ def prune(
 
     Exit code 1: a host or a cluster was not asked or has not answered, so more copies may be outdated.
     """
-    from metalswarm.volumes.census_spec import DATA
-    from metalswarm.volumes.listing import prune as delete
-    from metalswarm.volumes.lock import answering_clusters, locked_for_command
+    from metalswarm.volumes.inspecting.listing import prune as delete
+    from metalswarm.volumes.records.lock import answering_clusters, locked_for_command
+    from metalswarm.volumes.stock.census_spec import DATA
 
     with _opened(stack) as ctx:
         records = answering_clusters(ctx)
@@ -101,7 +101,7 @@ def purge(host: _Host, yes: _Yes = False, stack: _Stack = None) -> None:
     The command lists them and asks first. Docker need not run on the host. Bind mounts are not deleted.
     """
     from metalswarm.cli.question import confirm
-    from metalswarm.volumes import leftovers
+    from metalswarm.volumes.inspecting import leftovers
 
     with _left_on(host, stack) as (ctx, left):
         if not left.names:
@@ -121,7 +121,7 @@ def accept(host: _Host, yes: _Yes = False, stack: _Stack = None) -> None:
     The command lists them and asks first. The next update takes the host over, with the latest copy of each volume.
     """
     from metalswarm.cli.question import confirm
-    from metalswarm.volumes import leftovers
+    from metalswarm.volumes.inspecting import leftovers
 
     with _left_on(host, stack) as (ctx, left):
         if left.owner == ctx.fleet.owner or not left.with_data:
@@ -137,7 +137,7 @@ def accept(host: _Host, yes: _Yes = False, stack: _Stack = None) -> None:
 @contextmanager
 def _left_on(host: str, stack: str | None) -> Iterator[tuple[Context, Leftovers]]:
     from metalswarm.settings.validate import named_hosts
-    from metalswarm.volumes.leftovers import find_leftovers
+    from metalswarm.volumes.inspecting.leftovers import find_leftovers
 
     with _opened(stack) as ctx:
         named_hosts(ctx.fleet, [host])
@@ -145,7 +145,7 @@ def _left_on(host: str, stack: str | None) -> Iterator[tuple[Context, Leftovers]
 
 
 def _show(ctx: Context, left: Leftovers) -> None:
-    from metalswarm.volumes.census import measure_copies
+    from metalswarm.volumes.stock.census import measure_copies
 
     usage = measure_copies(ctx, left.copies)
     for name in left.with_data:
@@ -176,7 +176,7 @@ def _list(ctx: Context, volumes: Collection[str]) -> Listing:
 
     :raises InputError: all have answered, and none has one of the volumes.
     """
-    from metalswarm.volumes.listing import list_copies
+    from metalswarm.volumes.inspecting.listing import list_copies
 
     listing = list_copies(ctx, volumes)
     unknown = sorted({*volumes} - {one.copy.volume for one in listing.copies})

@@ -17,11 +17,11 @@ from metalswarm.errors import HostError, InputError
 if TYPE_CHECKING:
     from metalswarm.context import Context
     from metalswarm.settings.spec import ClusterSpec, Fleet
-    from metalswarm.volumes.observe import Seen
-    from metalswarm.volumes.record import Record
-    from metalswarm.volumes.restore_plan import FromBackup, Source
-    from metalswarm.volumes.review import Review
-    from metalswarm.volumes.snapshots import Catalog, Snapshot
+    from metalswarm.volumes.decisions.snapshots import Catalog, Snapshot
+    from metalswarm.volumes.inspecting.review import Review
+    from metalswarm.volumes.records.observe import Seen
+    from metalswarm.volumes.records.record import Record
+    from metalswarm.volumes.restoring.restore_plan import FromBackup, Source
 
 __all__ = ["app"]
 
@@ -42,9 +42,9 @@ def backup(volumes: _Volumes = None, cluster: _Cluster = None, stack: _Stack = N
     Exit code 1: a volume was not saved in every repository.
     """
     from metalswarm.parallel import in_parallel
-    from metalswarm.volumes.coverage import needs_backup
-    from metalswarm.volumes.gaps import observe_gaps
-    from metalswarm.volumes.restore import by_host
+    from metalswarm.volumes.decisions.coverage import needs_backup
+    from metalswarm.volumes.inspecting.gaps import observe_gaps
+    from metalswarm.volumes.restoring.restore import by_host
 
     with _opened(stack, cluster) as record:
         ctx, seen = record.ctx, record.look()
@@ -64,8 +64,8 @@ def backup(volumes: _Volumes = None, cluster: _Cluster = None, stack: _Stack = N
 
 def _back_up_host(ctx: Context, host: str, volumes: Collection[str]) -> str:
     """Return the error, or an empty string."""
-    from metalswarm.volumes.copies import off_limits
-    from metalswarm.volumes.repositories import back_up
+    from metalswarm.volumes.backups.repositories import back_up
+    from metalswarm.volumes.stock.copies import off_limits
 
     if why := off_limits(ctx, host):
         return f"{host}: is {why}, so {', '.join(volumes)} is not backed up"
@@ -83,8 +83,8 @@ def snapshots(volumes: _Volumes = None, owner: _From = None, cluster: _Cluster =
 
     Exit code 1: a repository has not answered, so the list may be incomplete.
     """
-    from metalswarm.volumes.repositories import read_catalog
-    from metalswarm.volumes.restore_plan import check_owner
+    from metalswarm.volumes.backups.repositories import read_catalog
+    from metalswarm.volumes.restoring.restore_plan import check_owner
 
     with _opened(stack, cluster) as record:
         catalog, bindings = read_catalog(record.ctx, record.cluster), record.look().bindings
@@ -128,10 +128,10 @@ def restore(
     stack: _Stack = None,
 ) -> None:
     """Replace the data of volumes by a backup, and restart their services. The hosts keep the replaced data."""
-    from metalswarm.volumes.lock import locked_for_command
-    from metalswarm.volumes.restore import check_replaceable
-    from metalswarm.volumes.restore_plan import before_restore, named_copies, read_time
-    from metalswarm.volumes.review import review
+    from metalswarm.volumes.inspecting.review import review
+    from metalswarm.volumes.records.lock import locked_for_command
+    from metalswarm.volumes.restoring.restore import check_replaceable
+    from metalswarm.volumes.restoring.restore_plan import before_restore, named_copies, read_time
 
     _check_choice(
         {"--time": bool(time), "--undo": undo, "--copy": bool(copy)}, {"--beside": beside, "--from": bool(owner)}
@@ -178,8 +178,8 @@ def _check_choice(options: Mapping[str, bool], needing_time: Mapping[str, bool])
 def _backups(
     record: Record, seen: Seen, volumes: Collection[str], moment: int | None, owner: str | None
 ) -> dict[str, FromBackup]:
-    from metalswarm.volumes.repositories import read_catalog
-    from metalswarm.volumes.restore_plan import backup_at, backup_from
+    from metalswarm.volumes.backups.repositories import read_catalog
+    from metalswarm.volumes.restoring.restore_plan import backup_at, backup_from
 
     catalog = read_catalog(record.ctx, record.cluster)
     if owner:
@@ -188,7 +188,7 @@ def _backups(
 
 
 def _restore_beside(record: Record, now: Review, backups: Mapping[str, FromBackup]) -> None:
-    from metalswarm.volumes.restore import restore_beside
+    from metalswarm.volumes.restoring.restore import restore_beside
 
     for name, new_name in restore_beside(record, now, backups).items():
         typer.echo(f"{now.seen.bindings[name].host}: the new volume {new_name} has {backups[name]}")
@@ -197,8 +197,8 @@ def _restore_beside(record: Record, now: Review, backups: Mapping[str, FromBacku
 def _replace(
     record: Record, now: Review, sources: Mapping[str, Source], check: Callable[[], None], *, yes: bool
 ) -> None:
-    from metalswarm.volumes.restore import by_host, restore_in_place
-    from metalswarm.volumes.restore_plan import describe_effects
+    from metalswarm.volumes.restoring.restore import by_host, restore_in_place
+    from metalswarm.volumes.restoring.restore_plan import describe_effects
 
     for name, source in sources.items():
         typer.echo(f"{now.seen.bindings[name].host}: {name} will be replaced by {source}")
@@ -214,7 +214,7 @@ def _replace(
 
 def _expand(record: Record, seen: Seen, names: Collection[str]) -> list[str]:
     """Replace the name of a Docker stack by its volumes, unless a volume has that name."""
-    from metalswarm.volumes.restore_plan import volumes_by_stack
+    from metalswarm.volumes.restoring.restore_plan import volumes_by_stack
 
     meanings = volumes_by_stack(seen, _excluded(record)) | {name: [name] for name in seen.bindings}
     return sorted({volume for name in names for volume in meanings.get(name, [name])})
@@ -252,7 +252,7 @@ def _choose(fleet: Fleet, name: str | None) -> ClusterSpec:
 @contextmanager
 def _opened(stack: str | None, cluster: str | None) -> Iterator[Record]:
     from metalswarm.project.stack import Stack, open_context, open_stack
-    from metalswarm.volumes.record import Record
+    from metalswarm.volumes.records.record import Record
 
     run = begin_run()
     fleet, credentials = open_stack(stack)

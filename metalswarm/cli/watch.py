@@ -15,11 +15,11 @@ from rich.text import Text
 
 from metalswarm.cli.interrupt import begin_run
 from metalswarm.commands.status.timeline import HostProgress, Phase, follow_hosts, usual_seconds
-from metalswarm.local_files import is_locked
-from metalswarm.local_processes import is_running
+from metalswarm.local.local_files import is_locked
+from metalswarm.local.local_processes import is_running
+from metalswarm.logs.update_log import read_logs
 from metalswarm.project.stack import open_stack, project_folder
 from metalswarm.settings.spec import Fleet
-from metalswarm.update_log import read_logs
 from metalswarm.wait import Pending, wait_until
 
 __all__ = ["watch_update"]

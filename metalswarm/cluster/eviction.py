@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from metalswarm.actions import Action, Line, Verb
-from metalswarm.settings.fencing import Fence
+from metalswarm.settings.sections.fencing import Fence
 from metalswarm.settings.spec import Fleet, HostFacts
 
 

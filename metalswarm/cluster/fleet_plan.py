@@ -9,8 +9,8 @@ from graphlib import CycleError, TopologicalSorter
 from typing import Any
 
 from metalswarm.cluster.quorum import Judgement, Membership, Refusal, judge, membership
+from metalswarm.settings.checking.networks import network_conflicts
 from metalswarm.settings.codec import encode, pack, unpack
-from metalswarm.settings.networks import network_conflicts
 from metalswarm.settings.spec import (
     ClusterSpec,
     Deadlines,

@@ -13,7 +13,54 @@ from typing import Any
 
 __all__ = ["MOVED", "MOVED_PACKAGES", "accept_moved_modules", "redirect_package"]
 
+GROUPED = {
+    "compose.checking": "checks conversion_checks definition_checks following_checks label_checks overlay_size",
+    "compose.generated": "own_certificates portainer proxy workloads",
+    "compose.previews": "changes differences notes plan",
+    "compose.projects": "build_recipe built_images input_files program project",
+    "compose.services": "routes safe_updates schedules stages volumes",
+    "compose.syntax": "constraints document names newer_forms objects variables",
+    "compose.translating": (
+        "project_notes renaming sharing translated translated_health translated_mounts translated_placement translation"
+    ),
+    "host": "escape_codes tar",
+    "local": "local_files local_processes manual workstation",
+    "logs": "debug_log logged_http update_log",
+    "settings.checking": (
+        "answers boot checks daemon layout_checks link_checks link_warnings links media_checks networks "
+        "routing_checks workloads_checks"
+    ),
+    "settings.models": (
+        "boot_model feature_names feature_ports features hardware_model hooks host_settings inventory_model "
+        "routing_model stack_model tuning workloads_model"
+    ),
+    "settings.reading": "in_code in_components inventory parse yaml_files",
+    "settings.secrets": "credentials saved_secrets secrecy seeds ssh_login",
+    "settings.sections": "artifact docker fencing https installation layout limits requirements swarm volume_backups",
+    "settings.values": "fields identifiers keys rules",
+    "settings.writing": "edit initial render",
+    "swarm.image_supply": "images prefetch",
+    "swarm.membership": "autolock drain engine gates join leave nodes",
+    "swarm.network": "ingress",
+    "swarm.supervision": "advice maintain scheduled services shortage steady",
+    "swarm.tasks": "jobs listing one_offs placement replicas restarts returning service_state task_errors",
+    "volumes.backups": "backup_paths pins repositories restorable",
+    "volumes.decisions": "coverage doubts locate mounts pinning plan snapshots",
+    "volumes.inspecting": "gaps listing review status survey unasked",
+    "volumes.previews": "announce preview",
+    "volumes.records": "hosts known lock observe record witnesses",
+    "volumes.restoring": "restore restore_plan takeover",
+    "volumes.stock": "census census_spec copies transfer",
+    "volumes.updating": "binding guard placing risks update",
+}
+"""Modules that have moved one level down and kept their names, by their present package."""
+
 MOVED = {
+    **{
+        f"{package.rpartition('.')[0]}.{name}".lstrip("."): f"{package}.{name}"
+        for package, names in GROUPED.items()
+        for name in names.split()
+    },
     "cli.checkout": "project.checkout",
     "cli.ci_files": "project.ci_files",
     "cli.git": "project.git",
@@ -79,7 +126,7 @@ MOVED = {
     "settings.backup_roles": "features.backups.roles",
     "status.backups": "features.backups.status",
     "status.floating": "features.floating.status",
-    "status.volumes": "volumes.status",
+    "status.volumes": "volumes.inspecting.status",
     "swarm.objects": "deployment.objects",
     "swarm.stacks": "deployment.deploy",
     "swarm.stacks_command": "deployment.command",

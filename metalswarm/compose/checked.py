@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
-from metalswarm.compose.constraints import Constraint, read_constraint
-from metalswarm.compose.document import find_line, read_document
-from metalswarm.compose.objects import networks_in, object_name
 from metalswarm.compose.source import Source
+from metalswarm.compose.syntax.constraints import Constraint, read_constraint
+from metalswarm.compose.syntax.document import find_line, read_document
+from metalswarm.compose.syntax.objects import networks_in, object_name
 from metalswarm.settings.problems import Path, Problems, spell
 from metalswarm.settings.spec import ClusterSpec, Fleet
 
@@ -75,7 +75,7 @@ class CheckedStack:
 class CheckedService:
     """A service and the hosts of its cluster.
 
-    :ivar hosts: result of :func:`metalswarm.compose.constraints.facts_of` by name.
+    :ivar hosts: result of :func:`metalswarm.compose.syntax.constraints.facts_of` by name.
     """
 
     stack: CheckedStack

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from metalswarm.settings.problems import Problems
-from metalswarm.settings.seeds import describe_number, split_number
+from metalswarm.settings.secrets.seeds import describe_number, split_number
 from metalswarm.settings.spec import ClusterSpec, Fleet
 
 CONSUL = "consul"

@@ -6,9 +6,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from metalswarm.compose.names import config_name, secret_name
 from metalswarm.compose.source import Source
-from metalswarm.compose.variables import escape
+from metalswarm.compose.syntax.names import config_name, secret_name
+from metalswarm.compose.syntax.variables import escape
 
 __all__ = ["IGNORED", "Deployment", "deployment_of", "shown_document"]
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from metalswarm.compose.builds.inheritance import BUILD_FACTS, build_facts
 from metalswarm.compose.consul import CONSUL
 from metalswarm.compose.last_plans import LastPlans
-from metalswarm.compose.names import WARNING
+from metalswarm.compose.syntax.names import WARNING
 from metalswarm.errors import SettingsError
 
 if TYPE_CHECKING:

@@ -16,12 +16,12 @@ from typing import Any
 
 import yaml
 
-from metalswarm.compose.document import entries, find_line, read_document
 from metalswarm.compose.output_cache import Output, OutputCache
 from metalswarm.compose.source import Source, below
-from metalswarm.compose.variables import WITH_COMPOSE
+from metalswarm.compose.syntax.document import entries, find_line, read_document
+from metalswarm.compose.syntax.variables import WITH_COMPOSE
 from metalswarm.errors import SettingsError
-from metalswarm.workstation import docker_temporary
+from metalswarm.local.workstation import docker_temporary
 
 __all__ = ["MTU_OPTION", "ConfigCommand", "config_command", "has_docker", "normalise_here", "read_config", "with_mtu"]
 

@@ -18,7 +18,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from metalswarm.workstation import user_cache
+from metalswarm.local.workstation import user_cache
 
 _FORMAT = 1
 _KEPT_SECONDS = 14 * 86400

@@ -7,22 +7,22 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from metalswarm.compose.checks import check_stacks
+from metalswarm.compose.checking.checks import check_stacks
 from metalswarm.compose.consul import check_access, with_consul
-from metalswarm.compose.differences import find_differences
 from metalswarm.compose.history import remembered
 from metalswarm.compose.last_plans import LastPlans
-from metalswarm.compose.late_defaults import LateDefaults, find_late_defaults, with_defaults
-from metalswarm.compose.notes import find_notes
 from metalswarm.compose.output_cache import OutputCache
-from metalswarm.compose.plan import plan_stack
-from metalswarm.compose.routes import with_routes
-from metalswarm.compose.safe_updates import warn_of_unguarded, with_safe_updates
-from metalswarm.compose.schedules import with_idle_jobs
-from metalswarm.compose.sites import plan_sites
+from metalswarm.compose.previews.differences import find_differences
+from metalswarm.compose.previews.notes import find_notes
+from metalswarm.compose.previews.plan import plan_stack
+from metalswarm.compose.previews.sites import plan_sites
+from metalswarm.compose.services.late_defaults import LateDefaults, find_late_defaults, with_defaults
+from metalswarm.compose.services.routes import with_routes
+from metalswarm.compose.services.safe_updates import warn_of_unguarded, with_safe_updates
+from metalswarm.compose.services.schedules import with_idle_jobs
 from metalswarm.compose.source import Source
 from metalswarm.compose.stacks import read_sources
-from metalswarm.compose.translation import without_retries
+from metalswarm.compose.translating.translation import without_retries
 from metalswarm.errors import SettingsError
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import Fleet

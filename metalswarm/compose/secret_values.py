@@ -7,9 +7,9 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import PurePosixPath
 
-from metalswarm.compose.document import entries, read_document
 from metalswarm.compose.source import Source
-from metalswarm.compose.variables import substitute
+from metalswarm.compose.syntax.document import entries, read_document
+from metalswarm.compose.syntax.variables import substitute
 
 _ASSIGNMENT = re.compile(r"^[ \t]*([^\s#=]+)=(.*?)\r?$", re.MULTILINE)
 

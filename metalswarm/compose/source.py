@@ -15,15 +15,15 @@ from typing import Any, NamedTuple
 from metalswarm.compose.builds.spec import Build
 from metalswarm.compose.consul import ConsulAccess
 from metalswarm.compose.digest import digest_with
-from metalswarm.compose.document import Map, Text, check_aliases, entries, read_document, replace, write_document
-from metalswarm.compose.newer_forms import awaited_services, find_refused, older_forms
-from metalswarm.compose.variables import escape, find_faults, substitute
+from metalswarm.compose.syntax.document import Map, Text, check_aliases, entries, read_document, replace, write_document
+from metalswarm.compose.syntax.newer_forms import awaited_services, find_refused, older_forms
+from metalswarm.compose.syntax.variables import escape, find_faults, substitute
 from metalswarm.errors import SettingsError
 from metalswarm.masking import BY_CHANCE, Mask, as_variables
 from metalswarm.settings.problems import Path as Place
 from metalswarm.settings.problems import Problems
+from metalswarm.settings.reading.yaml_files import decode
 from metalswarm.settings.spec import DockerStackSpec
-from metalswarm.settings.yaml_files import decode
 
 __all__ = ["Fault", "Source", "below", "read_file", "read_source", "secret_values", "variables_in"]
 

@@ -8,17 +8,17 @@ from pathlib import Path
 
 from metalswarm.compose.builds.project_files import ProjectFiles
 from metalswarm.compose.consul import ConsulAccess
+from metalswarm.compose.generated.portainer import portainer_stack
+from metalswarm.compose.generated.proxy import proxy_stack
+from metalswarm.compose.generated.workloads import translate_workloads
 from metalswarm.compose.last_plans import LastPlans
-from metalswarm.compose.names import HTTPS, PORTAINER, WORKLOADS
 from metalswarm.compose.output_cache import OutputCache
-from metalswarm.compose.portainer import portainer_stack
-from metalswarm.compose.program import find_compose
-from metalswarm.compose.project import Workspace, read_project
-from metalswarm.compose.proxy import proxy_stack
-from metalswarm.compose.routes import may_have_routes
+from metalswarm.compose.projects.program import find_compose
+from metalswarm.compose.projects.project import Workspace, read_project
 from metalswarm.compose.secret_values import secrets_of
+from metalswarm.compose.services.routes import may_have_routes
 from metalswarm.compose.source import Source, read_source
-from metalswarm.compose.workloads import translate_workloads
+from metalswarm.compose.syntax.names import HTTPS, PORTAINER, WORKLOADS
 from metalswarm.masking import keep_stack_secrets
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.problems import Path as Place

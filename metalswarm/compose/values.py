@@ -6,8 +6,8 @@ from collections.abc import Mapping
 
 from metalswarm.compose.consul import AUTHORITIES, TOKEN, TRUSTED_KEY, value_key
 from metalswarm.compose.digest import digest_with
-from metalswarm.settings.credentials import Credentials
-from metalswarm.settings.seeds import rotation_number, split_number
+from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.settings.secrets.seeds import rotation_number, split_number
 from metalswarm.settings.spec import ClusterSpec
 
 __all__ = ["digest_logins", "read_values"]

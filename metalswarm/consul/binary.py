@@ -8,7 +8,7 @@ from metalswarm.consul.spec import BINARY
 from metalswarm.errors import HostError
 from metalswarm.host.artifact import fetch_artifact
 from metalswarm.host.download import CannotRun
-from metalswarm.settings.artifact import Artifact, arm64_url
+from metalswarm.settings.sections.artifact import Artifact, arm64_url
 from metalswarm.ssh.session import Ssh
 
 __all__ = ["choose_artifact", "install_binary"]

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from metalswarm.consul.plan import candidates
 from metalswarm.pki.authority import Authority, generations_in, joined
 from metalswarm.pki.secrets import ClusterSecrets
-from metalswarm.settings.seeds import Seeds
+from metalswarm.settings.secrets.seeds import Seeds
 from metalswarm.settings.spec import Identity
 
 __all__ = ["AgentKeys"]

@@ -9,7 +9,7 @@ from enum import StrEnum
 
 from metalswarm.cluster.quorum import majority, may_remove
 from metalswarm.cluster.verdict import Refuse, Wait
-from metalswarm.settings.seeds import describe_number, rotation_number, split_number
+from metalswarm.settings.secrets.seeds import describe_number, rotation_number, split_number
 
 __all__ = [
     "Birth",

@@ -37,7 +37,7 @@ from metalswarm.pki.authority import BOTH, Authority, generation_of, generations
 from metalswarm.pki.certificates import CertificateResult, ensure_host_certificate
 from metalswarm.pki.renewal import CONSUL_DAYS, CONSUL_RENEW_DAYS
 from metalswarm.pki.secrets import ClusterSecrets
-from metalswarm.settings.seeds import describe_number
+from metalswarm.settings.secrets.seeds import describe_number
 from metalswarm.settings.spec import Identity
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import LOOK_SECONDS, Deadline, Pending, wait_until

@@ -18,7 +18,7 @@ from metalswarm.consul.plan import Keyring, KeyringVerb, keyring_step
 from metalswarm.consul.register import render_swarm_policy
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.pki.secrets import ClusterSecrets
-from metalswarm.settings.seeds import describe_number
+from metalswarm.settings.secrets.seeds import describe_number
 from metalswarm.settings.validate import known_names
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Deadline, Pending, wait_until

@@ -7,11 +7,18 @@ from dataclasses import replace
 
 from metalswarm.actions import Action, Verb
 from metalswarm.compose.deployment import Deployment
-from metalswarm.compose.volumes import UPDATE_KEYS, bound_volumes, consumers_in, exclusive_mounts, pin_of, with_volumes
+from metalswarm.compose.services.volumes import (
+    UPDATE_KEYS,
+    bound_volumes,
+    consumers_in,
+    exclusive_mounts,
+    pin_of,
+    with_volumes,
+)
 from metalswarm.deployment.drift import digest_services
 from metalswarm.deployment.objects import Entry, mounts_of, name_of
-from metalswarm.swarm.listing import service_of
 from metalswarm.swarm.spec import OWNER_LABEL
+from metalswarm.swarm.tasks.listing import service_of
 
 __all__ = ["Bound", "rebound", "service_actions", "with_bindings"]
 

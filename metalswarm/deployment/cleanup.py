@@ -18,10 +18,10 @@ from metalswarm.deployment.plan import (
 )
 from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent, EngineUnready
 from metalswarm.errors import ClusterError
-from metalswarm.swarm.listing import read_tasks, task_of
-from metalswarm.swarm.one_offs import has_ended, is_one_off
-from metalswarm.swarm.scheduled import forget_removed_jobs
-from metalswarm.swarm.services import Managers, await_ended, own_update_seconds
+from metalswarm.swarm.supervision.scheduled import forget_removed_jobs
+from metalswarm.swarm.supervision.services import Managers, await_ended, own_update_seconds
+from metalswarm.swarm.tasks.listing import read_tasks, task_of
+from metalswarm.swarm.tasks.one_offs import has_ended, is_one_off
 from metalswarm.wait import Pending, wait_until
 
 __all__ = ["finish_removals", "make_way", "read_contents", "remove_services", "remove_unused"]

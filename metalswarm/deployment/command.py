@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from typing import Any
 
 from metalswarm.compose.deployment import Deployment
-from metalswarm.compose.document import write_document
 from metalswarm.compose.normal_form import config_command, read_config
 from metalswarm.compose.source import Source
+from metalswarm.compose.syntax.document import write_document
 from metalswarm.host.script import HostScript
 from metalswarm.ssh.session import Ssh
 

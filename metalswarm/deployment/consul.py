@@ -6,7 +6,7 @@ from metalswarm.consul.stack_tokens import grant_access
 from metalswarm.context import Context
 from metalswarm.docker.api import EngineSilent, EngineUnready
 from metalswarm.locks import timeout
-from metalswarm.swarm.services import any_manager, arriving_hosts
+from metalswarm.swarm.supervision.services import any_manager, arriving_hosts
 from metalswarm.wait import Pending, wait_until
 
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
-from metalswarm.compose.objects import networks_in, object_name
-from metalswarm.compose.routes import NETWORK
-from metalswarm.compose.volumes import mounts_in
+from metalswarm.compose.services.routes import NETWORK
+from metalswarm.compose.services.volumes import mounts_in
+from metalswarm.compose.syntax.objects import networks_in, object_name
 from metalswarm.deployment.objects import Entry, id_of, labels_of, mounts_of, name_of, networks_of, subnets_in
 from metalswarm.deployment.plan import Contents, StackPlan, external_objects, own_objects
 from metalswarm.deployment.release import Release, published_by

@@ -42,11 +42,11 @@ from metalswarm.deployment.verify import failed_updates
 from metalswarm.errors import Cancelled, ClusterError, MetalError, PlanRefused
 from metalswarm.swarm.health.state import Health
 from metalswarm.swarm.health.tasks import find_ailing
-from metalswarm.swarm.listing import read_tasks
 from metalswarm.swarm.managers import ReachableManagers, open_manager
-from metalswarm.swarm.mtu import detected_mtu
-from metalswarm.swarm.services import any_manager, await_cards
+from metalswarm.swarm.network.mtu import detected_mtu
 from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
+from metalswarm.swarm.supervision.services import any_manager, await_cards
+from metalswarm.swarm.tasks.listing import read_tasks
 
 __all__ = [
     "ObservedServices",

@@ -8,11 +8,11 @@ from typing import Any
 from metalswarm.actions import Line, Verb, named
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.digest import digest_with
-from metalswarm.compose.volumes import bound_volumes, with_volumes
+from metalswarm.compose.services.volumes import bound_volumes, with_volumes
 from metalswarm.deployment.images import has_hand_image
 from metalswarm.deployment.objects import Entry, labels_of, name_of
-from metalswarm.swarm.jobs import as_deployed
 from metalswarm.swarm.spec import NAMESPACE
+from metalswarm.swarm.tasks.jobs import as_deployed
 
 __all__ = [
     "CLOSED_PORT",

@@ -6,8 +6,8 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from metalswarm.compose.services.volumes import bound_volumes
 from metalswarm.compose.source import Source
-from metalswarm.compose.volumes import bound_volumes
 from metalswarm.context import Context
 from metalswarm.deployment.images import image_of, is_image
 from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of, written_by
@@ -16,11 +16,11 @@ from metalswarm.deployment.steps import Steps
 from metalswarm.deployment.verify import running_images
 from metalswarm.errors import ClusterError
 from metalswarm.masking import masked, masked_output
-from metalswarm.swarm.advice import SwarmServices, advise, read_swarm
-from metalswarm.swarm.listing import service_of, task_of
-from metalswarm.swarm.service_state import is_job
 from metalswarm.swarm.spec import NAMESPACE
-from metalswarm.swarm.task_errors import TaskErrors
+from metalswarm.swarm.supervision.advice import SwarmServices, advise, read_swarm
+from metalswarm.swarm.tasks.listing import service_of, task_of
+from metalswarm.swarm.tasks.service_state import is_job
+from metalswarm.swarm.tasks.task_errors import TaskErrors
 
 __all__ = ["advise_on_refusal", "explain_failures"]
 

@@ -21,13 +21,20 @@ from metalswarm.deployment.verify import await_rollbacks
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import Cancelled, MetalError
 from metalswarm.parallel import in_parallel
-from metalswarm.swarm.advice import STAYS_CLOSED, PortProblem
-from metalswarm.swarm.forwarding import Forwarding, Gap, describe_gaps, find_gaps, ingress_ports, read_forwarding
-from metalswarm.swarm.images import connect
-from metalswarm.swarm.listing import read_candidates
+from metalswarm.swarm.image_supply.images import connect
+from metalswarm.swarm.network.forwarding import (
+    Forwarding,
+    Gap,
+    describe_gaps,
+    find_gaps,
+    ingress_ports,
+    read_forwarding,
+)
 from metalswarm.swarm.redundancy.observe import minimum_of
-from metalswarm.swarm.service_state import Phase, ServiceState, is_job
-from metalswarm.swarm.services import Managers
+from metalswarm.swarm.supervision.advice import STAYS_CLOSED, PortProblem
+from metalswarm.swarm.supervision.services import Managers
+from metalswarm.swarm.tasks.listing import read_candidates
+from metalswarm.swarm.tasks.service_state import Phase, ServiceState, is_job
 from metalswarm.wait import Pending, wait_until
 
 # Time in which Swarm's gossip tells all nodes about a task. A status has less time than an update.

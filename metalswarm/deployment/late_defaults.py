@@ -1,4 +1,4 @@
-"""The choice of the services that get the defaults of :mod:`metalswarm.compose.late_defaults`. No I/O."""
+"""The choice of the services that get the defaults of :mod:`metalswarm.compose.services.late_defaults`. No I/O."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
 from metalswarm.compose.deployment import Deployment
-from metalswarm.compose.late_defaults import LateDefaults, value_at, with_defaults
+from metalswarm.compose.services.late_defaults import LateDefaults, value_at, with_defaults
 from metalswarm.deployment.images import image_of, is_image
 from metalswarm.deployment.objects import Entry, name_of
 

@@ -18,8 +18,8 @@ from metalswarm.deployment.verify import await_rollbacks
 from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent, EngineUnready
 from metalswarm.errors import HostError
 from metalswarm.ssh.session import Ssh
-from metalswarm.swarm.service_state import is_job
-from metalswarm.swarm.services import Managers
+from metalswarm.swarm.supervision.services import Managers
+from metalswarm.swarm.tasks.service_state import is_job
 from metalswarm.wait import Pending, wait_until
 
 __all__ = ["deploy_stack", "forget_hand_image", "newest_manager", "services_named", "update_service"]

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from metalswarm.compose.deployment import Deployment
-from metalswarm.compose.min_replicas import MIN_REPLICAS, minimums_in
+from metalswarm.compose.services.min_replicas import MIN_REPLICAS, minimums_in
 from metalswarm.context import Context
 from metalswarm.deployment.drift import is_as_recorded
 from metalswarm.deployment.manager import services_named
@@ -18,12 +18,12 @@ from metalswarm.deployment.restore import container_of
 from metalswarm.errors import ClusterError
 from metalswarm.swarm.health.state import Health
 from metalswarm.swarm.health.tasks import TaskHealth
-from metalswarm.swarm.listing import read_candidates
-from metalswarm.swarm.placement import NodeCandidate, fits
 from metalswarm.swarm.redundancy.count import MAY_WORK, Redundancy
 from metalswarm.swarm.redundancy.guard import changing_hosts, restart_unlisted
 from metalswarm.swarm.redundancy.observe import read_redundancy
-from metalswarm.swarm.services import Managers, arriving_hosts
+from metalswarm.swarm.supervision.services import Managers, arriving_hosts
+from metalswarm.swarm.tasks.listing import read_candidates
+from metalswarm.swarm.tasks.placement import NodeCandidate, fits
 from metalswarm.wait import Pending, wait_until
 
 

@@ -8,7 +8,7 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-from metalswarm.compose.volumes import Mount
+from metalswarm.compose.services.volumes import Mount
 
 __all__ = [
     "DEFINITION",

@@ -17,9 +17,9 @@ from metalswarm.deployment.images import IMAGE_LABEL, has_hand_image
 from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of, with_labels
 from metalswarm.docker.api import EngineSilent, EngineUnready
 from metalswarm.errors import ClusterError
-from metalswarm.swarm.listing import read_candidates
-from metalswarm.swarm.service_state import Phase, ServiceState, examine_service, spared_tasks
-from metalswarm.swarm.services import Managers, diagnose, group_tasks
+from metalswarm.swarm.supervision.services import Managers, diagnose, group_tasks
+from metalswarm.swarm.tasks.listing import read_candidates
+from metalswarm.swarm.tasks.service_state import Phase, ServiceState, examine_service, spared_tasks
 from metalswarm.wait import Pending, wait_until
 
 # A change of these keys of `deploy` starts the same tasks.

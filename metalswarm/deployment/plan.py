@@ -11,8 +11,8 @@ from graphlib import CycleError, TopologicalSorter
 
 from metalswarm.advice import on_host
 from metalswarm.compose.deployment import Deployment
-from metalswarm.compose.objects import networks_in, object_name
-from metalswarm.compose.volumes import consumers_in
+from metalswarm.compose.services.volumes import consumers_in
+from metalswarm.compose.syntax.objects import networks_in, object_name
 from metalswarm.deployment.objects import (
     DEFINITION,
     Entry,

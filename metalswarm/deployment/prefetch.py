@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 
 from metalswarm.compose.deployment import Deployment
-from metalswarm.compose.volumes import bound_volumes, consumers_in, with_volumes
+from metalswarm.compose.services.volumes import bound_volumes, consumers_in, with_volumes
 from metalswarm.context import Context
 from metalswarm.deployment.objects import Entry, name_of, ports_of
 from metalswarm.docker.image import full_name
-from metalswarm.swarm.advice import advise, needs_login, read_swarm
-from metalswarm.swarm.listing import service_of
-from metalswarm.swarm.prefetch import ImageMissing, images_before_update
-from metalswarm.swarm.services import Managers
+from metalswarm.swarm.image_supply.prefetch import ImageMissing, images_before_update
+from metalswarm.swarm.supervision.advice import advise, needs_login, read_swarm
+from metalswarm.swarm.supervision.services import Managers
+from metalswarm.swarm.tasks.listing import service_of
 
 __all__ = ["heirs_of_ports", "images_before_deployment", "interrupted"]
 

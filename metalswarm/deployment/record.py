@@ -8,8 +8,8 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from metalswarm.cluster.diff import BEGUN
-from metalswarm.compose.changes import Plans, StacksUpdate
 from metalswarm.compose.consul import CONSUL
+from metalswarm.compose.previews.changes import Plans, StacksUpdate
 
 __all__ = ["Record", "Scope", "plans_in", "services_in", "stack_of", "with_consul_in"]
 

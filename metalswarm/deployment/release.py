@@ -8,16 +8,16 @@ from dataclasses import dataclass, field, replace
 from metalswarm.advice import Problem
 from metalswarm.compose.deployment import Deployment
 from metalswarm.compose.prepare import Prepared
-from metalswarm.compose.stages import Dependencies, Stage
-from metalswarm.compose.volumes import mounts_in
+from metalswarm.compose.services.stages import Dependencies, Stage
+from metalswarm.compose.services.volumes import mounts_in
 from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of, networks_of, written_by
 from metalswarm.deployment.plan import StackPlan
 from metalswarm.deployment.record import Scope
 from metalswarm.errors import MetalError
 from metalswarm.masking import masked_output
-from metalswarm.swarm.service_state import ServiceState
-from metalswarm.swarm.services import Company
 from metalswarm.swarm.spec import NAMESPACE
+from metalswarm.swarm.supervision.services import Company
+from metalswarm.swarm.tasks.service_state import ServiceState
 
 __all__ = ["Release", "plan_releases", "published_by"]
 

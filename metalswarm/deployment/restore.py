@@ -6,7 +6,7 @@ from metalswarm.context import Context
 from metalswarm.deployment.manager import update_service
 from metalswarm.deployment.objects import Entry, id_of, name_of
 from metalswarm.deployment.verify import roll_back
-from metalswarm.swarm.services import Managers, await_services
+from metalswarm.swarm.supervision.services import Managers, await_services
 
 
 def restore_service(ctx: Context, cluster: str, managers: Managers, old: Entry, new: Entry) -> bool:

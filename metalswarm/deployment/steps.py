@@ -7,8 +7,8 @@ from contextlib import closing
 from dataclasses import dataclass, field, replace
 from functools import partial
 
-from metalswarm.compose.names import HTTPS
-from metalswarm.compose.stages import Stage
+from metalswarm.compose.services.stages import Stage
+from metalswarm.compose.syntax.names import HTTPS
 from metalswarm.context import Context
 from metalswarm.deployment.changed import Bound, rebound, service_actions, with_bindings
 from metalswarm.deployment.cleanup import finish_removals, make_way, read_contents, remove_services
@@ -33,9 +33,9 @@ from metalswarm.errors import ClusterError, MetalError
 from metalswarm.locks import timeout
 from metalswarm.swarm.health.tasks import TaskHealth
 from metalswarm.swarm.record import open_record
-from metalswarm.swarm.scheduled import await_runs_of, holding_runs
-from metalswarm.swarm.service_state import Phase, ServiceState, is_job
-from metalswarm.swarm.services import Company, Managers, any_manager, await_services
+from metalswarm.swarm.supervision.scheduled import await_runs_of, holding_runs
+from metalswarm.swarm.supervision.services import Company, Managers, any_manager, await_services
+from metalswarm.swarm.tasks.service_state import Phase, ServiceState, is_job
 from metalswarm.wait import Pending, wait_until
 
 __all__ = ["Step", "Steps"]

@@ -7,10 +7,10 @@ from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING
 
 from metalswarm.actions import Line
-from metalswarm.swarm.time_limit import TIME_LIMIT
+from metalswarm.swarm.tasks.time_limit import TIME_LIMIT
 
 if TYPE_CHECKING:
-    from metalswarm.swarm.service_state import ServiceState
+    from metalswarm.swarm.tasks.service_state import ServiceState
 
 RETRY = "METALSWARM_RETRY"
 """Variable with the Docker stacks whose failed releases the user wants to repeat, separated by commas."""

@@ -12,8 +12,8 @@ from metalswarm.context import Context
 from metalswarm.deployment.changed import Bound
 from metalswarm.errors import ClusterError, MetalError, PlanRefused
 from metalswarm.locks import timeout
-from metalswarm.swarm.listing import read_candidates
-from metalswarm.swarm.services import any_manager
+from metalswarm.swarm.supervision.services import any_manager
+from metalswarm.swarm.tasks.listing import read_candidates
 from metalswarm.wait import Pending, wait_until
 
 __all__ = ["Turn", "between_releases"]

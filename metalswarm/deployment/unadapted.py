@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 
 from metalswarm.compose.prepare import Prepared
-from metalswarm.compose.volumes import STAYS_WITH
+from metalswarm.compose.services.volumes import STAYS_WITH
 from metalswarm.deployment.objects import Entry, labels_of, name_of
 from metalswarm.deployment.plan import Refusal
 

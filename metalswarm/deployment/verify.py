@@ -14,10 +14,10 @@ from metalswarm.deployment.images import image_of, is_image
 from metalswarm.deployment.objects import Entry, id_of, name_of, update_status
 from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
 from metalswarm.errors import ClusterError
-from metalswarm.swarm.listing import read_candidates
-from metalswarm.swarm.service_state import STOPPED, Phase, ServiceState, examine_service
-from metalswarm.swarm.services import Managers, group_tasks, own_update_seconds
-from metalswarm.swarm.steady import read_clock
+from metalswarm.swarm.supervision.services import Managers, group_tasks, own_update_seconds
+from metalswarm.swarm.supervision.steady import read_clock
+from metalswarm.swarm.tasks.listing import read_candidates
+from metalswarm.swarm.tasks.service_state import STOPPED, Phase, ServiceState, examine_service
 from metalswarm.wait import Pending, wait_until
 
 __all__ = [

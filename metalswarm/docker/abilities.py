@@ -12,7 +12,7 @@ from metalswarm.docker.spec import EngineSpec
 from metalswarm.docker.store import chosen_store, hidden_images, store_in_use
 from metalswarm.errors import PlanRefused
 from metalswarm.host.script import HostScript
-from metalswarm.settings.daemon import swarm_conflicts
+from metalswarm.settings.checking.daemon import swarm_conflicts
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Run
 

@@ -9,7 +9,7 @@ from metalswarm.errors import SettingsError
 from metalswarm.pki.authority import Authority, trusted
 from metalswarm.pki.certificates import yearly_client_certificate
 from metalswarm.settings.access import with_port
-from metalswarm.settings.seeds import Seeds
+from metalswarm.settings.secrets.seeds import Seeds
 from metalswarm.settings.spec import ClusterSpec, EngineRule, Fleet
 
 __all__ = ["ApiAccess", "api_access"]

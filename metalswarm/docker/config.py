@@ -26,12 +26,12 @@ from metalswarm.docker.spec import TLS_PORT, EngineSpec, EngineStatus
 from metalswarm.errors import ClusterError, HostError, HostFault, PlanRefused
 from metalswarm.host import selinux
 from metalswarm.host.service import ensure_active, ensure_units, observe_unit, remove_unit, stop
-from metalswarm.logged_http import LoggedClient
+from metalswarm.logs.logged_http import LoggedClient
 from metalswarm.pki.authority import Authority, admits_hosts
 from metalswarm.pki.certificates import client_certificate, specimen_of_host
 from metalswarm.pki.served import first_end
 from metalswarm.settings.access import Access, every_address
-from metalswarm.settings.daemon import swarm_conflicts
+from metalswarm.settings.checking.daemon import swarm_conflicts
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import LOOK_SECONDS, Deadline, Pending, wait_until
 

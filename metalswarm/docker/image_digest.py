@@ -18,8 +18,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from metalswarm.docker.api import DockerApi
+from metalswarm.host.tar import pack_files
 from metalswarm.ssh.session import Ssh
-from metalswarm.tar import pack_files
 
 __all__ = ["layers_name", "lend_manifests", "name_by_digest"]
 

@@ -11,7 +11,7 @@ from metalswarm.cluster.quorum import Rule, waives
 from metalswarm.context import Context
 from metalswarm.docker.spec import EngineSpec
 from metalswarm.errors import PlanRefused
-from metalswarm.settings.networks import Bridge, bridges, free_pools
+from metalswarm.settings.checking.networks import Bridge, bridges, free_pools
 from metalswarm.ssh.server_end import CONNECTION
 from metalswarm.ssh.session import Ssh
 

@@ -11,7 +11,7 @@ from typing import Any
 from metalswarm.pki.renewal import ENGINE_RENEW_DAYS, is_due
 from metalswarm.settings.access import Access
 from metalswarm.settings.codec import LOCAL
-from metalswarm.settings.seeds import rotation_number
+from metalswarm.settings.secrets.seeds import rotation_number
 from metalswarm.settings.spec import DATA_ROOT, DockerSpec, EngineRule, Fleet
 
 __all__ = [

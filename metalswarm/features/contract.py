@@ -3,8 +3,8 @@
 A feature's package has `plan.py` with a :class:`Feature` named `FEATURE`, and `host.py` with a subclass of
 :class:`OnHost` named `Host`. Previews load only the first. These modules are optional:
 
-- `config.py` adds its key to the configuration; see :mod:`metalswarm.settings.features`.
-- `ports.py` names the ports that it needs; see :mod:`metalswarm.settings.feature_ports`.
+- `config.py` adds its key to the configuration; see :mod:`metalswarm.settings.models.features`.
+- `ports.py` names the ports that it needs; see :mod:`metalswarm.settings.models.feature_ports`.
 - `checks.py` compares it with the Compose files; see :class:`metalswarm.compose.checked.CheckedCluster`.
 - `silence.py` says if it may keep a host from answering; see :class:`metalswarm.ssh.pool.Suspicion`.
 - `status.py` tests its result in a whole cluster; see :mod:`metalswarm.features.status`.
@@ -25,7 +25,7 @@ from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.spec import Fleet
 
 if TYPE_CHECKING:
-    from metalswarm.compose.changes import StacksUpdate
+    from metalswarm.compose.previews.changes import StacksUpdate
     from metalswarm.context import Context
     from metalswarm.ssh.session import Ssh
 

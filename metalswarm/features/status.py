@@ -11,9 +11,9 @@ from metalswarm.advice import Problem
 from metalswarm.context import Context
 from metalswarm.errors import Cancelled
 from metalswarm.parallel import in_parallel
-from metalswarm.settings.features import feature_modules
+from metalswarm.settings.models.features import feature_modules
 from metalswarm.settings.spec import ClusterSpec, Fleet
-from metalswarm.volumes.status import VolumeStatus
+from metalswarm.volumes.inspecting.status import VolumeStatus
 
 
 @dataclass(frozen=True)

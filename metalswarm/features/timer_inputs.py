@@ -8,16 +8,16 @@ from typing import Any
 
 from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
 from metalswarm.compose.digest import digest_with
-from metalswarm.compose.document import entries, read_document
 from metalswarm.compose.source import Source
-from metalswarm.compose.variables import substitute
+from metalswarm.compose.syntax.document import entries, read_document
+from metalswarm.compose.syntax.variables import substitute
 from metalswarm.features.https.credentials import with_method
 from metalswarm.features.https.plan import FEATURE as HTTPS
 from metalswarm.features.notify.plan import FEATURE as NOTIFY
 from metalswarm.features.notify.spec import read_urls
 from metalswarm.features.schedules.plan import FEATURE as SCHEDULES
 from metalswarm.settings.codec import encode
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import Fleet
 
 

@@ -14,8 +14,8 @@ from metalswarm.errors import HostError, SettingsError
 from metalswarm.host.plan import Shortfall
 from metalswarm.host.script import HostScript, parse_result
 from metalswarm.parallel import in_parallel
-from metalswarm.settings.feature_ports import VRRP, FeaturePort, feature_ports
-from metalswarm.settings.layout import addresses_of
+from metalswarm.settings.models.feature_ports import VRRP, FeaturePort, feature_ports
+from metalswarm.settings.sections.layout import addresses_of
 from metalswarm.settings.spec import EngineRule, Fleet, HostSpec, PowerState
 from metalswarm.ssh.session import Ssh
 

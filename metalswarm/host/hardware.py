@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from importlib.resources import files
 
-from metalswarm.settings.identifiers import own_serial
-from metalswarm.settings.requirements import DiskKind, DiskSpec, NicSpec, spell_size, spell_speed
+from metalswarm.settings.sections.requirements import DiskKind, DiskSpec, NicSpec, spell_size, spell_speed
+from metalswarm.settings.values.identifiers import own_serial
 
 __all__ = ["MEASURED", "SCRIPT", "Disk", "Nic", "fitting", "is_nic", "known_serial", "parse_disks", "parse_nics"]
 

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from metalswarm.cluster.verdict import Refuse
-from metalswarm.settings.identifiers import same_serial, same_uuid
 from metalswarm.settings.spec import Purpose
+from metalswarm.settings.values.identifiers import same_serial, same_uuid
 
 __all__ = ["accept_metal", "differences", "is_replaced", "other_bmc", "refuse_other_metal", "same_guid"]
 

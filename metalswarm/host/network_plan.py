@@ -10,8 +10,8 @@ from ipaddress import ip_address, ip_interface
 from typing import Any
 
 from metalswarm.host.hardware import Nic, is_nic
-from metalswarm.settings.layout import BOND, TAGGED, Bond, LinkSpec, NetworkSpec, VlanSpec
-from metalswarm.settings.requirements import NicSpec
+from metalswarm.settings.sections.layout import BOND, TAGGED, Bond, LinkSpec, NetworkSpec, VlanSpec
+from metalswarm.settings.sections.requirements import NicSpec
 
 __all__ = [
     "Target",

@@ -16,8 +16,8 @@ from metalswarm.host.hardware import MEASURED, Disk, fitting, is_nic
 from metalswarm.host.marker import MARKER_PATH, Marker, MarkerState
 from metalswarm.host.redundancy import find_degraded
 from metalswarm.host.spec import ReadyResult, ReadySpec
-from metalswarm.settings.identifiers import same_serial, same_uuid
-from metalswarm.settings.requirements import Amount, DiskSpec, NicSpec, spell_size
+from metalswarm.settings.sections.requirements import Amount, DiskSpec, NicSpec, spell_size
+from metalswarm.settings.values.identifiers import same_serial, same_uuid
 
 __all__ = [
     "BootState",

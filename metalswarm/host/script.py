@@ -14,7 +14,7 @@ from functools import cache
 from typing import TYPE_CHECKING, Any, TypeVar, get_origin, get_type_hints
 
 from metalswarm.errors import HostError, HostFault
-from metalswarm.escape_codes import strip_escape_codes
+from metalswarm.host.escape_codes import strip_escape_codes
 from metalswarm.script_files import read_script
 
 if TYPE_CHECKING:

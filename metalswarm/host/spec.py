@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from metalswarm.settings.codec import LOCAL
-from metalswarm.settings.layout import NetworkSpec
-from metalswarm.settings.requirements import Expectations
+from metalswarm.settings.sections.layout import NetworkSpec
+from metalswarm.settings.sections.requirements import Expectations
 from metalswarm.settings.spec import Fleet, OnLeave, ReadyFloors
 
 __all__ = ["ReadyResult", "ReadySpec", "ReadyStatus"]

@@ -12,7 +12,7 @@ from contextlib import contextmanager, suppress
 
 from metalswarm.context import Context
 from metalswarm.errors import SILENT, HostError, MetalError
-from metalswarm.escape_codes import strip_escape_codes
+from metalswarm.host.escape_codes import strip_escape_codes
 from metalswarm.settings.access import BmcAddress, BmcProtocol
 from metalswarm.wait import Run
 

@@ -9,7 +9,7 @@ from metalswarm.errors import SILENT, BmcError, HostError, HostFault, PlanRefuse
 from metalswarm.machine.identity import other_machine, refuse_other_machine
 from metalswarm.machine.power import switch_off
 from metalswarm.settings.access import Access
-from metalswarm.settings.fencing import Fence
+from metalswarm.settings.sections.fencing import Fence
 from metalswarm.settings.spec import Fleet, HostFacts
 from metalswarm.ssh.session import Ssh
 

@@ -21,8 +21,8 @@ from metalswarm.netboot.boot_host import ensure_service, keep_serving
 from metalswarm.netboot.seed import answers, network_config, user_data
 from metalswarm.netboot.task import Event, InstallTask
 from metalswarm.settings.access import Access, BmcAddress, BmcProtocol
-from metalswarm.settings.credentials import correction
-from metalswarm.settings.installation import BootMethod, BootSpec, InstallSpec, System
+from metalswarm.settings.secrets.credentials import correction
+from metalswarm.settings.sections.installation import BootMethod, BootSpec, InstallSpec, System
 from metalswarm.ssh.keys import authorized_keys
 
 __all__ = [

@@ -26,7 +26,7 @@ from metalswarm.netboot.armed import Report, has_task_of, make_medium, read_task
 from metalswarm.netboot.boot_host import keep_serving, service_address
 from metalswarm.netboot.server.task_archive import task_archive
 from metalswarm.netboot.task import MEDIUM_PREFIX, PORT, TEST_MEDIUM, Event
-from metalswarm.settings.installation import BootMethod, BootSpec
+from metalswarm.settings.sections.installation import BootMethod, BootSpec
 from metalswarm.settings.spec import LastingBoot
 
 __all__ = [

@@ -10,8 +10,8 @@ from metalswarm.machine.spec import MachineSpec
 from metalswarm.netboot.boot_host import service_address
 from metalswarm.netboot.server.task_archive import RamLink
 from metalswarm.netboot.task import PORT
-from metalswarm.settings.installation import BootSpec
-from metalswarm.settings.layout import Bond, NetworkSpec
+from metalswarm.settings.sections.installation import BootSpec
+from metalswarm.settings.sections.layout import Bond, NetworkSpec
 from metalswarm.wait import LOOK_SECONDS
 
 __all__ = ["check_route", "plan_link"]

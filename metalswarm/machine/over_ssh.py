@@ -33,7 +33,7 @@ from metalswarm.netboot.kexec.ram_system import has_written, is_ram_system, logi
 from metalswarm.netboot.kexec.survey import Survey, take_survey
 from metalswarm.netboot.kexec.tunnel import serve_task
 from metalswarm.netboot.task import PORT, Event, InstallTask
-from metalswarm.settings.installation import LOOPBACK, BootMethod, BootSpec
+from metalswarm.settings.sections.installation import LOOPBACK, BootMethod, BootSpec
 from metalswarm.ssh.keys import authorized_keys
 from metalswarm.ssh.session import Ssh
 

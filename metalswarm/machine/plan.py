@@ -9,7 +9,7 @@ from typing import Protocol
 from metalswarm.advice import by_bmc
 from metalswarm.cluster.verdict import Keep, Refuse
 from metalswarm.machine.spec import MachineSpec
-from metalswarm.settings.installation import BootMethod
+from metalswarm.settings.sections.installation import BootMethod
 from metalswarm.settings.spec import Fleet, HostSpec, OnLeave, PowerState
 
 __all__ = [

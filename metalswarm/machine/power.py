@@ -22,7 +22,7 @@ from metalswarm.machine.plan import MissingMarker, possible_action
 from metalswarm.machine.records import Entry, HostRecords
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.settings.access import BmcAddress
-from metalswarm.settings.installation import BootSpec
+from metalswarm.settings.sections.installation import BootSpec
 from metalswarm.settings.spec import OnLeave, PowerState
 from metalswarm.wait import Pending, wait_until
 

@@ -15,7 +15,7 @@ from metalswarm.machine.plan import MissingMarker, possible_action
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.netboot.boot_host import ensure_service, read_kernels
 from metalswarm.netboot.server.fit import OTHER_BOOT_HOST, unstartable_mirror
-from metalswarm.settings.installation import BootMethod, BootSpec, InstallSpec
+from metalswarm.settings.sections.installation import BootMethod, BootSpec, InstallSpec
 from metalswarm.settings.spec import Fleet, OnLeave
 
 __all__ = ["check_destroyed", "check_install", "check_leavers"]

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any, ClassVar
 
 from metalswarm.errors import HostError, HostFault
-from metalswarm.local_files import needed, reason
+from metalswarm.local.local_files import needed, reason
 
 __all__ = ["Entry", "HostKeys", "HostRecords"]
 

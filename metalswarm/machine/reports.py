@@ -17,7 +17,7 @@ from metalswarm.netboot.boot_host import keep_serving
 from metalswarm.netboot.progress import Finding, explain
 from metalswarm.netboot.task import Event
 from metalswarm.settings.access import Access, BmcAddress
-from metalswarm.settings.installation import BootMethod, BootSpec
+from metalswarm.settings.sections.installation import BootMethod, BootSpec
 from metalswarm.wait import LOOK_SECONDS, Pending, wait_until
 
 __all__ = ["await_report"]

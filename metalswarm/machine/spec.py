@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from metalswarm.settings.access import Access, BmcAddress
 from metalswarm.settings.codec import LOCAL
-from metalswarm.settings.installation import InstallSpec
+from metalswarm.settings.sections.installation import InstallSpec
 from metalswarm.settings.spec import FirmwareMode, Fleet, LastingBoot, OnLeave, PowerRestore, PowerState, Purpose
 
 __all__ = ["MachineSpec", "generation_of"]

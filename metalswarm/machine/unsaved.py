@@ -10,7 +10,7 @@ from typing import IO, Any, Literal
 
 from metalswarm.cluster.fleet_plan import is_dropped
 from metalswarm.errors import HostError, SettingsError
-from metalswarm.local_files import is_locked, needed, reason
+from metalswarm.local.local_files import is_locked, needed, reason
 from metalswarm.machine.records import Entry, HostRecords
 from metalswarm.machine.spec import MachineSpec, generation_of
 from metalswarm.settings.data_folder import DataFolder

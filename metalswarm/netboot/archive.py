@@ -20,10 +20,12 @@ _MODULES = (
     "metalswarm/settings/__init__.py",
     "metalswarm/settings/access.py",
     "metalswarm/settings/codec.py",
-    "metalswarm/settings/identifiers.py",
-    "metalswarm/settings/installation.py",
-    "metalswarm/settings/layout.py",
-    "metalswarm/settings/requirements.py",
+    "metalswarm/settings/sections/__init__.py",
+    "metalswarm/settings/sections/installation.py",
+    "metalswarm/settings/sections/layout.py",
+    "metalswarm/settings/sections/requirements.py",
+    "metalswarm/settings/values/__init__.py",
+    "metalswarm/settings/values/identifiers.py",
 )
 """Modules that the program shares with Metalswarm. They need the standard library only."""
 _FOLDERS = ("metalswarm/netboot/server", "metalswarm/netboot/ram")

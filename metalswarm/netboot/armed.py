@@ -14,7 +14,7 @@ from metalswarm.netboot.server.dhcp import DhcpRequest
 from metalswarm.netboot.server.dnsmasq import known_hosts
 from metalswarm.netboot.task import ARMED_SECONDS, Event, InstallTask
 from metalswarm.settings.codec import decode, encode
-from metalswarm.settings.installation import BootMethod, BootSpec, Dhcp
+from metalswarm.settings.sections.installation import BootMethod, BootSpec, Dhcp
 from metalswarm.wait import LOOK_SECONDS
 
 __all__ = [

@@ -23,7 +23,7 @@ from metalswarm.netboot.server.dnsmasq import find_address
 from metalswarm.netboot.task import PORT
 from metalswarm.script_files import read_script
 from metalswarm.settings.codec import decode, encode
-from metalswarm.settings.installation import LOOPBACK, BootMethod, BootSpec, Dhcp, System
+from metalswarm.settings.sections.installation import LOOPBACK, BootMethod, BootSpec, Dhcp, System
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Pending, Run, wait_until
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
-from metalswarm.manual import manual
+from metalswarm.local.manual import manual
 from metalswarm.netboot.server.dhcp import DhcpRequest, Sender
 from metalswarm.netboot.task import PORT
-from metalswarm.settings.installation import BootMethod, BootSpec, Dhcp
+from metalswarm.settings.sections.installation import BootMethod, BootSpec, Dhcp
 
 __all__ = ["BootSigns", "Finding", "explain"]
 

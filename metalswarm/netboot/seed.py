@@ -8,8 +8,8 @@ from typing import Any
 import yaml
 
 from metalswarm.settings.access import Access
-from metalswarm.settings.answers import fill_answers
-from metalswarm.settings.installation import BootSpec, Installer
+from metalswarm.settings.checking.answers import fill_answers
+from metalswarm.settings.sections.installation import BootSpec, Installer
 
 __all__ = ["answers", "find_disk", "network_config", "user_data"]
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from metalswarm.settings.installation import System
-from metalswarm.settings.layout import NetworkSpec, StorageSpec
-from metalswarm.settings.requirements import DiskSpec
+from metalswarm.settings.sections.installation import System
+from metalswarm.settings.sections.layout import NetworkSpec, StorageSpec
+from metalswarm.settings.sections.requirements import DiskSpec
 
 __all__ = ["ARMED_SECONDS", "MEDIUM_PREFIX", "PORT", "TEST_MEDIUM", "Event", "InstallTask"]
 

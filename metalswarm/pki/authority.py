@@ -16,7 +16,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from metalswarm.pki.secrets import derive_ec_key, derive_serial
-from metalswarm.settings.seeds import Seeds, seed_of, split_number
+from metalswarm.settings.secrets.seeds import Seeds, seed_of, split_number
 
 __all__ = [
     "BOTH",

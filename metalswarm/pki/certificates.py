@@ -18,7 +18,7 @@ from metalswarm.host.package_managers import packages_of
 from metalswarm.host.script import HostScript
 from metalswarm.pki.authority import Authority, Usage
 from metalswarm.pki.secrets import derive_ec_key, derive_serial
-from metalswarm.settings.seeds import Seeds, seed_of
+from metalswarm.settings.secrets.seeds import Seeds, seed_of
 from metalswarm.ssh.session import File, Ssh
 from metalswarm.wait import Deadline
 

@@ -13,7 +13,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from metalswarm.masking import keep_secrets
-from metalswarm.settings.seeds import Seeds, seed_of
+from metalswarm.settings.secrets.seeds import Seeds, seed_of
 
 __all__ = ["SEED_BYTES", "ClusterSecrets", "Rotation", "derive", "derive_ec_key", "derive_serial", "fingerprint"]
 

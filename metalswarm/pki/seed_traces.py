@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from metalswarm.settings.credentials import Credentials
-from metalswarm.settings.seeds import split_number
+from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.settings.secrets.seeds import split_number
+from metalswarm.settings.sections.swarm import Identity
 from metalswarm.settings.spec import Fleet, Purpose
-from metalswarm.settings.swarm import Identity
 
 
 def seed_mark(seed: bytes) -> str:

@@ -12,7 +12,7 @@ import httpx
 
 from metalswarm.advice import on_host
 from metalswarm.errors import ClusterError
-from metalswarm.logged_http import LoggedClient
+from metalswarm.logs.logged_http import LoggedClient
 from metalswarm.portainer.console import WEB_PORT
 from metalswarm.ssh.session import Ssh
 

@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 from metalswarm.actions import Action, Verb
 from metalswarm.cluster.preview import names_in_short
-from metalswarm.compose.portainer import AGENTS
+from metalswarm.compose.generated.portainer import AGENTS
 from metalswarm.context import Context
 from metalswarm.docker.api import EngineSilent, EngineUnready
 from metalswarm.errors import HostError
@@ -18,8 +18,8 @@ from metalswarm.portainer.health import observe_console, server_in_service, serv
 from metalswarm.portainer.registration import register, restart_agents
 from metalswarm.settings.spec import ClusterSpec
 from metalswarm.swarm.managers import open_manager
-from metalswarm.swarm.services import any_manager
 from metalswarm.swarm.state import observe_view
+from metalswarm.swarm.supervision.services import any_manager
 from metalswarm.wait import Pending, wait_until
 
 # Time for an agent that has just started to join the others.

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from metalswarm.compose.portainer import AGENTS
+from metalswarm.compose.generated.portainer import AGENTS
 from metalswarm.context import Context
 from metalswarm.docker.api import EngineSilent, EngineUnready
 from metalswarm.errors import ClusterError
 from metalswarm.portainer.api import Environment, PortainerApi, PortainerRefused, PortainerSilent, open_api
 from metalswarm.portainer.console import console_url
 from metalswarm.settings.spec import ClusterSpec, PortainerSpec
-from metalswarm.swarm.forced_update import replace_tasks
-from metalswarm.swarm.services import any_manager
+from metalswarm.swarm.supervision.services import any_manager
+from metalswarm.swarm.tasks.forced_update import replace_tasks
 from metalswarm.wait import Deadline, Pending, wait_until
 
 __all__ = ["AGENTS_URL", "is_registered", "log_in", "register", "restart_agents"]

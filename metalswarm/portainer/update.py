@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
-from metalswarm.compose.portainer import SERVER
+from metalswarm.compose.generated.portainer import SERVER
 from metalswarm.context import Context
 from metalswarm.portainer.api import open_api
 from metalswarm.settings.spec import HOST_LABEL
 from metalswarm.ssh.session import Ssh
-from metalswarm.swarm.listing import read_candidates, task_of
-from metalswarm.swarm.placement import NodeCandidate, Task
-from metalswarm.swarm.services import any_manager
-from metalswarm.volumes.copies import off_limits
+from metalswarm.swarm.supervision.services import any_manager
+from metalswarm.swarm.tasks.listing import read_candidates, task_of
+from metalswarm.swarm.tasks.placement import NodeCandidate, Task
+from metalswarm.volumes.stock.copies import off_limits
 
 __all__ = ["data_host", "prepare_update"]
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from metalswarm.commands.review.approval import LABEL
 from metalswarm.errors import SettingsError
-from metalswarm.manual import manual
+from metalswarm.local.manual import manual
 from metalswarm.project.checkout import CHECKOUT
 
 __all__ = ["ci_files", "repository_steps"]

@@ -7,12 +7,12 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from metalswarm.debug_log import hide_arguments
 from metalswarm.errors import SettingsError
+from metalswarm.logs.debug_log import hide_arguments
 from metalswarm.masking import keep_secret_settings
 from metalswarm.project.pulumi_cli import ask_pulumi
 from metalswarm.settings.load import FLEET_KEY, fleet_of
-from metalswarm.settings.secrecy import Secrecy, secure_values
+from metalswarm.settings.secrets.secrecy import Secrecy, secure_values
 
 
 def decrypt_settings(data: Mapping[str, Any], path: Path, root: Path) -> Mapping[str, Any]:

@@ -16,7 +16,7 @@ import yaml
 
 from metalswarm.errors import SettingsError
 from metalswarm.settings.problems import Problems
-from metalswarm.settings.yaml_files import read_yaml
+from metalswarm.settings.reading.yaml_files import read_yaml
 
 __all__ = [
     "LOAD_ENVRC",

@@ -13,7 +13,7 @@ from pathlib import Path
 from metalswarm.errors import SettingsError
 from metalswarm.project.checkout import CHECKOUT, GET_PULUMI
 from metalswarm.settings.problems import Problems
-from metalswarm.settings.yaml_files import read_yaml
+from metalswarm.settings.reading.yaml_files import read_yaml
 
 __all__ = [
     "PASSPHRASE_FILE",

@@ -17,18 +17,18 @@ from metalswarm.commands.importers.entries import first_document, host_entry, pr
 from metalswarm.commands.importers.read import read_list
 from metalswarm.commands.importers.servers import Server, Taken, lacking, take_servers
 from metalswarm.errors import InputError, SettingsError
-from metalswarm.local_files import write_file
+from metalswarm.local.local_files import write_file
 from metalswarm.settings.access import BmcProtocol, with_port
-from metalswarm.settings.credentials import BmcLogin, setup_commands
-from metalswarm.settings.identifiers import serial_key, uuid_key
-from metalswarm.settings.initial import Fitness
-from metalswarm.settings.inventory import read_inventory
 from metalswarm.settings.load import fleet_of
-from metalswarm.settings.parse import with_includes
 from metalswarm.settings.problems import Problems
-from metalswarm.settings.render import inline, one_line, scalar
+from metalswarm.settings.reading.inventory import read_inventory
+from metalswarm.settings.reading.parse import with_includes
+from metalswarm.settings.reading.yaml_files import read_yaml
+from metalswarm.settings.secrets.credentials import BmcLogin, setup_commands
 from metalswarm.settings.spec import HostFacts
-from metalswarm.settings.yaml_files import read_yaml
+from metalswarm.settings.values.identifiers import serial_key, uuid_key
+from metalswarm.settings.writing.initial import Fitness
+from metalswarm.settings.writing.render import inline, one_line, scalar
 
 __all__ = [
     "Reading",

@@ -18,19 +18,19 @@ from metalswarm.commands.proposals.program import Program, program_draft
 from metalswarm.commands.proposals.servers import Server, known_servers
 from metalswarm.commands.status.last_update import fleet_of_program
 from metalswarm.errors import HostError, InputError, SettingsError
-from metalswarm.local_files import write_file
+from metalswarm.local.local_files import write_file
 from metalswarm.machine.records import HostRecords
 from metalswarm.project.encrypted_settings import decrypt_settings
 from metalswarm.project.stack import Stack
-from metalswarm.settings.edit import change_values, has_value
-from metalswarm.settings.in_code import gives_hosts
 from metalswarm.settings.load import FLEET_KEY, fleet_of, load_stack, load_stack_file
-from metalswarm.settings.parse import read_intent, with_includes
 from metalswarm.settings.problems import Problems
-from metalswarm.settings.render import inline
+from metalswarm.settings.reading.in_code import gives_hosts
+from metalswarm.settings.reading.parse import read_intent, with_includes
+from metalswarm.settings.reading.yaml_files import StackLoader, read_yaml
 from metalswarm.settings.spec import Fleet
-from metalswarm.settings.yaml_files import StackLoader, read_yaml
-from metalswarm.volumes.known import count_data
+from metalswarm.settings.writing.edit import change_values, has_value
+from metalswarm.settings.writing.render import inline
+from metalswarm.volumes.records.known import count_data
 
 __all__ = ["StackSettings", "print_difference", "restore_files"]
 

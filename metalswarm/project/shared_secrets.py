@@ -23,10 +23,10 @@ from metalswarm.parallel import in_parallel
 from metalswarm.pki.seed_traces import SeedTraces, seed_mark
 from metalswarm.project.pulumi_cli import ask_pulumi
 from metalswarm.project.stack import Stack
-from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.problems import Problems
+from metalswarm.settings.reading.yaml_files import read_yaml
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import Fleet
-from metalswarm.settings.yaml_files import read_yaml
 
 
 @dataclass(frozen=True, repr=False)

@@ -23,9 +23,9 @@ from metalswarm.commands.status.last_update import (
 )
 from metalswarm.compat.releases import newer_state_warning
 from metalswarm.context import Context
-from metalswarm.debug_log import hide_arguments
 from metalswarm.errors import HostError, HostFault, SettingsError
-from metalswarm.local_files import check_data, is_locked
+from metalswarm.local.local_files import check_data, is_locked
+from metalswarm.logs.debug_log import hide_arguments
 from metalswarm.machine.records import HostKeys, HostRecords
 from metalswarm.machine.unsaved import find_erased, read_unsaved
 from metalswarm.project.pulumi_cli import (
@@ -36,10 +36,10 @@ from metalswarm.project.pulumi_cli import (
     pulumi_path,
     selected_stack,
 )
-from metalswarm.settings.credentials import Credentials, secret_names
-from metalswarm.settings.in_code import gives_hosts
 from metalswarm.settings.load import load_fleet
-from metalswarm.settings.saved_secrets import has_secrets, revealed
+from metalswarm.settings.reading.in_code import gives_hosts
+from metalswarm.settings.secrets.credentials import Credentials, secret_names
+from metalswarm.settings.secrets.saved_secrets import has_secrets, revealed
 from metalswarm.settings.spec import ClusterSpec, Fleet
 from metalswarm.settings.validate import known_names, natural
 from metalswarm.wait import Run

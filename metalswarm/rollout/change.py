@@ -11,7 +11,7 @@ from typing import Any
 from metalswarm.actions import Action, Line, Verb
 from metalswarm.cluster.hooks import HookChange
 from metalswarm.machine.plan import DiskLoss
-from metalswarm.settings.installation import InstallSpec
+from metalswarm.settings.sections.installation import InstallSpec
 
 __all__ = ["Change", "Installed", "Operation", "disruptions", "explained", "joins_again"]
 

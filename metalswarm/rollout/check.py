@@ -10,12 +10,12 @@ from metalswarm.docker.probe import start_container
 from metalswarm.errors import ClusterError
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.health.tasks import TaskHealth
-from metalswarm.swarm.listing import read_candidates, service_of
-from metalswarm.swarm.placement import MONITOR_SECONDS, fits
-from metalswarm.swarm.returning import Missing, find_missing
-from metalswarm.swarm.service_state import Phase, examine_service, is_job
-from metalswarm.swarm.services import group_tasks
-from metalswarm.swarm.task_errors import TaskErrors
+from metalswarm.swarm.supervision.services import group_tasks
+from metalswarm.swarm.tasks.listing import read_candidates, service_of
+from metalswarm.swarm.tasks.placement import MONITOR_SECONDS, fits
+from metalswarm.swarm.tasks.returning import Missing, find_missing
+from metalswarm.swarm.tasks.service_state import Phase, examine_service, is_job
+from metalswarm.swarm.tasks.task_errors import TaskErrors
 from metalswarm.wait import Pending, wait_until
 
 __all__ = ["Unhealthy", "await_container", "await_restarts", "await_tasks", "may_collect_logs"]

@@ -13,8 +13,8 @@ from metalswarm.features.service import enter_service
 from metalswarm.rollout.check import Unhealthy, await_container, await_restarts, await_tasks, may_collect_logs
 from metalswarm.rollout.node import RolledNode
 from metalswarm.rollout.note import DrainNote, read_drain, write_drain
-from metalswarm.swarm.drain import await_whole
 from metalswarm.swarm.health.tasks import TaskHealth
+from metalswarm.swarm.membership.drain import await_whole
 from metalswarm.swarm.plan import LocalState
 from metalswarm.swarm.redundancy.guard import await_started
 

@@ -11,7 +11,7 @@ from metalswarm.cluster.dissolving import SwarmContents
 from metalswarm.cluster.fleet_plan import NO_HOSTS
 from metalswarm.cluster.partial import Part
 from metalswarm.cluster.preview import names_in_short, sentence
-from metalswarm.compose.volumes import is_pin, pin_of
+from metalswarm.compose.services.volumes import is_pin, pin_of
 from metalswarm.errors import PlanRefused
 from metalswarm.machine.plan import DeleteReason, is_left_alone
 from metalswarm.rollout.hook_commands import hook_commands
@@ -25,8 +25,8 @@ from metalswarm.rollout.leavers import (
 )
 from metalswarm.rollout.unfinished import Built
 from metalswarm.settings.spec import EngineRule, Fleet, OnLeave
-from metalswarm.volumes.known import Known
-from metalswarm.volumes.preview import describe_leftovers
+from metalswarm.volumes.previews.preview import describe_leftovers
+from metalswarm.volumes.records.known import Known
 
 __all__ = ["Destruction", "forbidden_destroy", "refuse_unannounced"]
 

@@ -11,7 +11,7 @@ from metalswarm.cluster.preview import names_in_short
 from metalswarm.machine.plan import DiskLoss, disk_loss, is_left_alone
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.rollout.change import Change, Installed, Operation
-from metalswarm.settings.installation import BootMethod, InstallSpec
+from metalswarm.settings.sections.installation import BootMethod, InstallSpec
 from metalswarm.settings.spec import Fleet, HostSpec
 
 __all__ = [

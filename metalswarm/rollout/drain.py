@@ -14,21 +14,21 @@ from metalswarm.rollout.check import await_container
 from metalswarm.rollout.handover import hand_over
 from metalswarm.rollout.node import RolledNode
 from metalswarm.rollout.note import DrainNote, read_drain, write_drain
-from metalswarm.swarm.autolock import remember_key
-from metalswarm.swarm.drain import (
+from metalswarm.swarm.health.tasks import TaskHealth
+from metalswarm.swarm.image_supply.prefetch import images_before_drain
+from metalswarm.swarm.membership.autolock import remember_key
+from metalswarm.swarm.membership.drain import (
     WorkLeft,
     await_empty,
     await_whole,
     drain_replaced,
     services_whole_on,
 )
-from metalswarm.swarm.health.tasks import TaskHealth
-from metalswarm.swarm.prefetch import images_before_drain
 from metalswarm.swarm.redundancy.guard import ReplicaGuard
-from metalswarm.swarm.scheduled import await_runs_on
 from metalswarm.swarm.state import View
-from metalswarm.swarm.steady import read_steady
-from metalswarm.volumes.guard import before_drain
+from metalswarm.swarm.supervision.scheduled import await_runs_on
+from metalswarm.swarm.supervision.steady import read_steady
+from metalswarm.volumes.updating.guard import before_drain
 
 
 def prepare_drain(node: RolledNode) -> None:

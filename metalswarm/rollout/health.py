@@ -25,9 +25,9 @@ from metalswarm.errors import HostError
 from metalswarm.host.service import observe_unit
 from metalswarm.settings.access import Access
 from metalswarm.ssh.session import Ssh
-from metalswarm.swarm.autolock import unlock
-from metalswarm.swarm.engine import leave
 from metalswarm.swarm.managers import ReachableManagers
+from metalswarm.swarm.membership.autolock import unlock
+from metalswarm.swarm.membership.engine import leave
 from metalswarm.swarm.plan import LocalState, Role
 from metalswarm.swarm.state import Local, View, observe_local
 from metalswarm.wait import Deadline, Pending, wait_until

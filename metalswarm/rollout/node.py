@@ -13,9 +13,9 @@ from metalswarm.rollout.health import NodeHealth
 from metalswarm.rollout.unchecked import end_trial, sync_marks
 from metalswarm.settings.access import Access
 from metalswarm.settings.spec import OnStuck
-from metalswarm.swarm.nodes import set_availability
-from metalswarm.swarm.placement import stuck_policy
+from metalswarm.swarm.membership.nodes import set_availability
 from metalswarm.swarm.state import View
+from metalswarm.swarm.tasks.placement import stuck_policy
 from metalswarm.wait import Pending, wait_until
 
 # Time for a busy engine to answer.

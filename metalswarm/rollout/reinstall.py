@@ -23,8 +23,8 @@ from metalswarm.rollout.slots import await_slot, read_neighbours
 from metalswarm.rollout.unchecked import end_trial, sync_marks
 from metalswarm.settings.spec import Moment, Purpose
 from metalswarm.swarm.managers import ReachableManagers
-from metalswarm.swarm.returning import is_global
-from metalswarm.swarm.steady import read_steady
+from metalswarm.swarm.supervision.steady import read_steady
+from metalswarm.swarm.tasks.returning import is_global
 from metalswarm.wait import Pending
 
 # Time in which a manager begins its reinstallation, unless it waits for another host.

@@ -86,7 +86,9 @@ def _in_first_drain(changes: Sequence[Change], hook_drains: Callable[[Change], b
 
 
 def _is_tuning(change: Change) -> bool:
-    from metalswarm.settings.tuning import HOOK as TUNING  # it loads pydantic, which the resource classes must not
+    from metalswarm.settings.models.tuning import (
+        HOOK as TUNING,  # it loads pydantic, which the resource classes must not
+    )
 
     return change.hook is not None and change.hook.name == TUNING
 

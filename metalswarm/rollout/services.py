@@ -8,8 +8,8 @@ from dataclasses import replace
 from metalswarm.actions import Action, Line, Verb
 from metalswarm.cluster.fleet_plan import FleetPlan, is_same_plan
 from metalswarm.cluster.preview import names_in_short
-from metalswarm.compose.changes import StacksUpdate
-from metalswarm.compose.names import PORTAINER_AGENTS
+from metalswarm.compose.previews.changes import StacksUpdate
+from metalswarm.compose.syntax.names import PORTAINER_AGENTS
 from metalswarm.rollout.unfinished import Built
 
 __all__ = ["describe_additions", "describe_clusters", "describe_losses", "with_registered"]

@@ -19,7 +19,7 @@ from metalswarm.swarm.plan import Role
 from metalswarm.swarm.redundancy.count import MAY_WORK, Redundancy
 from metalswarm.swarm.redundancy.observe import read_redundancy
 from metalswarm.swarm.state import Node, View
-from metalswarm.swarm.steady import read_replicas
+from metalswarm.swarm.supervision.steady import read_replicas
 from metalswarm.wait import LOOK_SECONDS, Pending, wait_until
 
 __all__ = ["await_slot", "away_hosts", "read_neighbours"]

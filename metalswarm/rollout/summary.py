@@ -11,7 +11,7 @@ from metalswarm.cluster.eviction import describe_fencing, newly_fenced
 from metalswarm.cluster.fleet_plan import FleetPlan, dissolved, is_dropped, last_resource
 from metalswarm.cluster.preview import names_in_short, sentence, summarise
 from metalswarm.cluster.quorum import Member
-from metalswarm.compose.changes import StacksUpdate
+from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.features.plan import FEATURES
 from metalswarm.machine.plan import DeleteReason, DiskLoss
 from metalswarm.rollout.adaptations import describe_adaptations
@@ -28,11 +28,11 @@ from metalswarm.rollout.leavers import (
 from metalswarm.rollout.restarts import describe_restarts, plan_restarts
 from metalswarm.rollout.services import describe_additions, describe_losses, with_registered
 from metalswarm.rollout.unfinished import Built, describe_due, describe_redeployments, describe_repairs
-from metalswarm.settings.fencing import Fence
+from metalswarm.settings.sections.fencing import Fence
 from metalswarm.settings.spec import EngineRule, HostSpec
-from metalswarm.volumes.announce import describe_limits, describe_new_volumes
-from metalswarm.volumes.known import Known
-from metalswarm.volumes.preview import VolumesUpdate
+from metalswarm.volumes.previews.announce import describe_limits, describe_new_volumes
+from metalswarm.volumes.previews.preview import VolumesUpdate
+from metalswarm.volumes.records.known import Known
 
 __all__ = ["IMPLIED", "summarise_fleet"]
 

@@ -29,8 +29,8 @@ from metalswarm.rollout.note import read_drain
 from metalswarm.rollout.plan import edits_of
 from metalswarm.rollout.rolling import roll
 from metalswarm.settings.access import Access
+from metalswarm.settings.models.tuning import HOOK as TUNING
 from metalswarm.settings.spec import Moment
-from metalswarm.settings.tuning import HOOK as TUNING
 
 
 def change_system(

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 from metalswarm.actions import Action, Line, Verb, on_hosts
 from metalswarm.cluster.diff import BEGUN
 from metalswarm.cluster.preview import leaving, names_in_short, sentence
-from metalswarm.compose.changes import StacksUpdate
+from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.docker.spec import EngineSpec
 from metalswarm.rollout.change import Change
 from metalswarm.rollout.disks import untouched_leavers

@@ -9,18 +9,27 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from metalswarm.errors import SettingsError
-from metalswarm.settings.boot import resolve_boot, resolve_install, resolve_systems, with_boot_files
-from metalswarm.settings.checks import check, purpose_of
-from metalswarm.settings.exposure import exposure_warnings
-from metalswarm.settings.features import feature_modules, feature_values, with_derived
-from metalswarm.settings.hooks import resolve_hooks
-from metalswarm.settings.inventory import Inventory, read_inventory
-from metalswarm.settings.link_warnings import network_warnings
-from metalswarm.settings.links import resolve_network
-from metalswarm.settings.parse import Intent, check_text, read_intent, with_includes
+from metalswarm.settings.checking.boot import resolve_boot, resolve_install, resolve_systems, with_boot_files
+from metalswarm.settings.checking.checks import check, purpose_of
+from metalswarm.settings.checking.exposure import exposure_warnings
+from metalswarm.settings.checking.link_warnings import network_warnings
+from metalswarm.settings.checking.links import resolve_network
+from metalswarm.settings.models.features import feature_modules, feature_values, with_derived
+from metalswarm.settings.models.hooks import resolve_hooks
+from metalswarm.settings.models.stack_model import (
+    ClusterModel,
+    HostIntent,
+    ManagerModel,
+    PoolModel,
+    resolve_ready,
+)
+from metalswarm.settings.models.tuning import PROFILES
 from metalswarm.settings.problems import PROGRAM, Problems
-from metalswarm.settings.renamed import Renamed
-from metalswarm.settings.seeds import with_seed
+from metalswarm.settings.reading.inventory import Inventory, read_inventory
+from metalswarm.settings.reading.parse import Intent, check_text, read_intent, with_includes
+from metalswarm.settings.reading.yaml_files import StackLoader, read_yaml
+from metalswarm.settings.secrets.seeds import with_seed
+from metalswarm.settings.sections.renamed import Renamed
 from metalswarm.settings.spec import (
     Artifact,
     ClusterSpec,
@@ -35,15 +44,6 @@ from metalswarm.settings.spec import (
     PowerState,
     Purpose,
 )
-from metalswarm.settings.stack_model import (
-    ClusterModel,
-    HostIntent,
-    ManagerModel,
-    PoolModel,
-    resolve_ready,
-)
-from metalswarm.settings.tuning import PROFILES
-from metalswarm.settings.yaml_files import StackLoader, read_yaml
 
 __all__ = [
     "FLEET_KEY",

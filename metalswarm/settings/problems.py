@@ -14,10 +14,10 @@ from pydantic_core import ErrorDetails
 
 from metalswarm.errors import SettingsError
 from metalswarm.masking import masked
-from metalswarm.settings.inventory_model import InventoryModel
-from metalswarm.settings.keys import Path, contradictions, destinations, keys_at, nested
-from metalswarm.settings.rules import Rewritten
-from metalswarm.settings.stack_model import FleetModel
+from metalswarm.settings.models.inventory_model import InventoryModel
+from metalswarm.settings.models.stack_model import FleetModel
+from metalswarm.settings.values.keys import Path, contradictions, destinations, keys_at, nested
+from metalswarm.settings.values.rules import Rewritten
 
 __all__ = ["PROGRAM", "REMOVE", "Path", "Problems", "spell"]
 

@@ -9,19 +9,19 @@ from pathlib import Path
 from typing import Any
 
 from metalswarm.settings.access import Access, BmcAddress
-from metalswarm.settings.artifact import Artifact
 from metalswarm.settings.codec import LOCAL
 from metalswarm.settings.data_folder import USUAL_FOLDER, DataFolder
-from metalswarm.settings.docker import DATA_ROOT, DockerSpec, DockerStackSpec
-from metalswarm.settings.fencing import Fence
-from metalswarm.settings.https import HttpsSpec
-from metalswarm.settings.installation import BootMethod, BootSpec, InstallSpec, System
-from metalswarm.settings.layout import NetworkSpec
-from metalswarm.settings.limits import Deadlines, DestroyRule, Limits
-from metalswarm.settings.private_network import PrivateNetwork
-from metalswarm.settings.renamed import Renamed
-from metalswarm.settings.requirements import Expectations
-from metalswarm.settings.swarm import BackupSpec, Identity, SwarmSpec
+from metalswarm.settings.sections.artifact import Artifact
+from metalswarm.settings.sections.docker import DATA_ROOT, DockerSpec, DockerStackSpec
+from metalswarm.settings.sections.fencing import Fence
+from metalswarm.settings.sections.https import HttpsSpec
+from metalswarm.settings.sections.installation import BootMethod, BootSpec, InstallSpec, System
+from metalswarm.settings.sections.layout import NetworkSpec
+from metalswarm.settings.sections.limits import Deadlines, DestroyRule, Limits
+from metalswarm.settings.sections.private_network import PrivateNetwork
+from metalswarm.settings.sections.renamed import Renamed
+from metalswarm.settings.sections.requirements import Expectations
+from metalswarm.settings.sections.swarm import BackupSpec, Identity, SwarmSpec
 
 __all__ = [
     "DATA_ROOT",
@@ -360,7 +360,7 @@ class HostSpec(HostFacts):
     :ivar boot_device: permanent boot device, set through the BMC.
     :ivar boot_mode: firmware mode for boots that are requested through the BMC; None requests none.
     :ivar hooks: by name, in the order in which they run.
-    :ivar settings: of its system, by name; see :mod:`metalswarm.settings.host_settings`.
+    :ivar settings: of its system, by name; see :mod:`metalswarm.settings.models.host_settings`.
     :ivar daemon: keys for daemon.json from its tuning profile.
     :ivar install: system that the boot service installs; None if Metalswarm installs none.
     :ivar network: None leaves the host's network as it is.

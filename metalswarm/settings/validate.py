@@ -12,18 +12,18 @@ from pathlib import Path
 from typing import Any
 
 from metalswarm.errors import InputError, SettingsError
-from metalswarm.settings.credentials import Credentials, correction, secret_names
-from metalswarm.settings.identifiers import serial_key, uuid_key
-from metalswarm.settings.in_code import gives_hosts
-from metalswarm.settings.inventory import read_inventory
-from metalswarm.settings.inventory_model import InventoryModel
+from metalswarm.settings.checking.networks import network_conflicts
 from metalswarm.settings.load import FLEET_KEY, Decrypt, load_stack
-from metalswarm.settings.networks import network_conflicts
-from metalswarm.settings.parse import read_intent, with_includes
+from metalswarm.settings.models.inventory_model import InventoryModel
+from metalswarm.settings.models.stack_model import FleetModel, HostIntent
 from metalswarm.settings.problems import Problems
+from metalswarm.settings.reading.in_code import gives_hosts
+from metalswarm.settings.reading.inventory import read_inventory
+from metalswarm.settings.reading.parse import read_intent, with_includes
+from metalswarm.settings.reading.yaml_files import SettingsLoader, StackLoader, read_yaml
+from metalswarm.settings.secrets.credentials import Credentials, correction, secret_names
 from metalswarm.settings.spec import Fleet, HostFacts, HostSpec
-from metalswarm.settings.stack_model import FleetModel, HostIntent
-from metalswarm.settings.yaml_files import SettingsLoader, StackLoader, read_yaml
+from metalswarm.settings.values.identifiers import serial_key, uuid_key
 
 __all__ = [
     "KINDS",

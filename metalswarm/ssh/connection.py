@@ -12,10 +12,10 @@ from typing import TypeVar
 
 import asyncssh
 
-from metalswarm.debug_log import logged
 from metalswarm.errors import HostError, HostFault, SettingsError
+from metalswarm.logs.debug_log import logged
 from metalswarm.settings.access import with_port
-from metalswarm.settings.ssh_login import SshLogin
+from metalswarm.settings.secrets.ssh_login import SshLogin
 from metalswarm.ssh.attempt import NO_ANSWER, Attempt, Verdict, describe, judge
 from metalswarm.ssh.forwarding import ForwardingForbidden, is_forbidden
 from metalswarm.ssh.host_key import (

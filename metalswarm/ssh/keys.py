@@ -11,8 +11,8 @@ import asyncssh
 from asyncssh.public_key import SSHOpenSSHCertificate, decode_ssh_certificate
 
 from metalswarm.errors import SettingsError
-from metalswarm.settings.credentials import correction
-from metalswarm.settings.ssh_login import AUTHORITY, SshLogin
+from metalswarm.settings.secrets.credentials import correction
+from metalswarm.settings.secrets.ssh_login import AUTHORITY, SshLogin
 
 __all__ = ["authorized_keys", "certificates", "client_keys", "private_key", "signing_keys"]
 

@@ -16,8 +16,8 @@ import asyncssh
 
 from metalswarm.errors import SettingsError
 from metalswarm.settings.access import Access, Jump
-from metalswarm.settings.credentials import Credentials
-from metalswarm.settings.ssh_login import SshLogin
+from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.settings.secrets.ssh_login import SshLogin
 from metalswarm.ssh.keys import client_keys, private_key
 
 __all__ = ["openssh"]

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from metalswarm.advice import by_bmc
 from metalswarm.errors import HostError, HostFault, MetalError
 from metalswarm.settings.access import Access, Jump, with_port
-from metalswarm.settings.credentials import Credentials, correction
+from metalswarm.settings.secrets.credentials import Credentials, correction
 from metalswarm.ssh.attempt import NO_ANSWER
 from metalswarm.ssh.connection import JUMP, Attempt, Connection, Endpoint, Verdict, parse, same_key
 from metalswarm.ssh.gateway import Gateway

@@ -15,8 +15,9 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from metalswarm.advice import by_bmc, disk_full, disk_read_only, not_root, on_host
-from metalswarm.debug_log import logged
 from metalswarm.errors import HostError, HostFault
+from metalswarm.local.workstation import docker_temporary
+from metalswarm.logs.debug_log import logged
 from metalswarm.script_files import read_script
 from metalswarm.settings.access import Access
 from metalswarm.ssh import process as tunnel
@@ -28,7 +29,6 @@ from metalswarm.ssh.loop import LoopThread
 from metalswarm.ssh.process import OUTPUT_LIMIT, Completed, Overflow, Vanished, command_line, end, execute
 from metalswarm.ssh.trace import note_round_trips
 from metalswarm.wait import Run
-from metalswarm.workstation import docker_temporary
 
 __all__ = ["ABSENT", "LOADER", "READ", "REMOVE", "WRITE", "File", "Ssh"]
 

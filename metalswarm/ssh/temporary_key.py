@@ -12,7 +12,7 @@ from functools import cached_property
 from metalswarm.advice import on_host
 from metalswarm.errors import HostError, HostFault
 from metalswarm.script_files import fill_script, read_script
-from metalswarm.settings.private_network import INTERFACE
+from metalswarm.settings.sections.private_network import INTERFACE
 from metalswarm.ssh.key_file import find_key_file
 from metalswarm.ssh.process import Completed
 from metalswarm.ssh.server_end import peer_port, server_end

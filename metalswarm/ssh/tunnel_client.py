@@ -9,7 +9,7 @@ from typing import Any
 
 import httpx
 
-from metalswarm.logged_http import LoggedClient
+from metalswarm.logs.logged_http import LoggedClient
 from metalswarm.ssh.session import Ssh
 
 __all__ = ["TunnelClient"]

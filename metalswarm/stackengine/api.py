@@ -17,7 +17,7 @@ from metalswarm.errors import ClusterError, PlanRefused
 from metalswarm.host.artifact import digest_of, fetch
 from metalswarm.host.data import DataFolder, record_data, refuse_lost_data
 from metalswarm.host.service import ensure_active, ensure_units, observe_unit, remove_unit, stop
-from metalswarm.logged_http import LoggedClient
+from metalswarm.logs.logged_http import LoggedClient
 from metalswarm.settings.spec import ManagerDriver
 from metalswarm.ssh.session import File, Ssh
 from metalswarm.stackengine.driver import Driver, ManagerApi, NodeSettings, RingNode, Running

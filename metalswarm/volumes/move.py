@@ -15,23 +15,23 @@ from typing import Any
 
 from metalswarm.actions import Action, Verb
 from metalswarm.advice import restart_docker
-from metalswarm.compose.volumes import BY_HAND, is_pin
+from metalswarm.compose.services.volumes import BY_HAND, is_pin
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import Cancelled, HostError, MetalError
-from metalswarm.settings.requirements import spell_size
-from metalswarm.swarm.listing import read_tasks, service_of
-from metalswarm.swarm.placement import NodeCandidate, Task, cause_of, fits
-from metalswarm.swarm.restarts import is_periodic, without_next_runs
-from metalswarm.swarm.scheduled import await_runs_of
-from metalswarm.volumes.census import take_census
-from metalswarm.volumes.census_spec import DATA, Census, Copy, Kind, Marker
-from metalswarm.volumes.copies import Volume, connect, off_limits
-from metalswarm.volumes.observe import Seen
-from metalswarm.volumes.pins import exchange_directories
-from metalswarm.volumes.record import Record
+from metalswarm.settings.sections.requirements import spell_size
+from metalswarm.swarm.supervision.scheduled import await_runs_of
+from metalswarm.swarm.tasks.listing import read_tasks, service_of
+from metalswarm.swarm.tasks.placement import NodeCandidate, Task, cause_of, fits
+from metalswarm.swarm.tasks.restarts import is_periodic, without_next_runs
+from metalswarm.volumes.backups.pins import exchange_directories
+from metalswarm.volumes.records.observe import Seen
+from metalswarm.volumes.records.record import Record
 from metalswarm.volumes.spec import Binding, Group
-from metalswarm.volumes.transfer import Paths, Transfer, end_transfer
+from metalswarm.volumes.stock.census import take_census
+from metalswarm.volumes.stock.census_spec import DATA, Census, Copy, Kind, Marker
+from metalswarm.volumes.stock.copies import Volume, connect, off_limits
+from metalswarm.volumes.stock.transfer import Paths, Transfer, end_transfer
 from metalswarm.wait import Pending, wait_until
 
 __all__ = ["await_running", "clean_up", "find_obstacle", "finish_moves", "longest_grace", "move", "stop_services"]

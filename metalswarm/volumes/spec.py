@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
-from metalswarm.compose.constraints import read_constraint
-from metalswarm.compose.volumes import Consumer
-from metalswarm.swarm.placement import NodeCandidate
+from metalswarm.compose.services.volumes import Consumer
+from metalswarm.compose.syntax.constraints import read_constraint
+from metalswarm.swarm.tasks.placement import NodeCandidate
 
 __all__ = ["Binding", "Group", "Host"]
 

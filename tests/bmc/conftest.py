@@ -13,7 +13,7 @@ from lab.bmc.service import ensure_modules
 from lab.install import missing
 from metalswarm.bmc.pool import BmcPool
 from metalswarm.settings.access import IpmiDriver
-from metalswarm.settings.credentials import BmcLogin
+from metalswarm.settings.secrets.credentials import BmcLogin
 from tests.bmc.bmc_network import BmcNetwork
 from tests.bmc.ipmi.conftest import OneLogin
 from tests.bmc.simulator import PASSWORD, USER, SimulatedBmc

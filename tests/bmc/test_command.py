@@ -10,7 +10,7 @@ from typer.testing import CliRunner
 from metalswarm.cli import bmc
 from metalswarm.errors import MetalError
 from metalswarm.project import stack
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from tests.bmc.passwords.locking import NEW, OLD, USER, LockingBmc
 from tests.unit.small_fleet import small_fleet
 

@@ -7,8 +7,8 @@ import threading
 
 import pytest
 
-from metalswarm import debug_log
 from metalswarm.cli.main import main
+from metalswarm.logs import debug_log
 from tests.bmc import test_hardware
 from tests.bmc.ipmi.conftest import PASSWORD, USER
 

@@ -15,7 +15,7 @@ from metalswarm.commands.doctor.examine import observe_bmc
 from metalswarm.commands.doctor.findings import judge
 from metalswarm.commands.doctor.report import Examination, HostState, Machine
 from metalswarm.errors import SettingsError
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.wait import Run
 from tests.bmc.conftest import make_pool
 from tests.bmc.simulator import PASSWORD, PORT, USER, SimulatedBmc

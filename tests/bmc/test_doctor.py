@@ -20,7 +20,7 @@ from metalswarm.commands.doctor.report import CHECKS, Examination
 from metalswarm.context import Context
 from metalswarm.errors import SettingsError
 from metalswarm.settings.access import Access, BmcAddress, BmcProtocol
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import (
     Deadlines,
     DockerSpec,

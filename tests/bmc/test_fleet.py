@@ -16,7 +16,7 @@ from metalswarm.bmc.rmcp.session import NoReply, Session
 from metalswarm.bmc.rmcp.udp import resolve
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress, BmcProtocol
-from metalswarm.settings.credentials import BmcLogin
+from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Run
 from tests.bmc.conftest import make_pool
 from tests.bmc.faults import BlackHole, LossyProxy

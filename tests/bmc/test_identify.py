@@ -16,9 +16,9 @@ from lab.redfish.responder import Responder as Redfish
 from metalswarm.cli import discover as command
 from metalswarm.commands.discover.match import Known, Verdict
 from metalswarm.commands.discover.scan import Discovery, ScanOptions, discover, known_hosts
-from metalswarm.settings.credentials import Credentials
-from metalswarm.settings.inventory import read_inventory
 from metalswarm.settings.problems import Problems
+from metalswarm.settings.reading.inventory import read_inventory
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.wait import Run
 from tests.bmc.ipmi.conftest import PASSWORD, USER
 from tests.bmc.redfish.conftest import certificate, redfish  # noqa: F401

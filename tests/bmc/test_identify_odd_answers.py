@@ -17,7 +17,7 @@ from metalswarm.commands.discover.identify import ids_of
 from metalswarm.commands.discover.match import Verdict
 from metalswarm.commands.discover.scan import Discovery, ScanOptions, discover
 from metalswarm.errors import Cancelled, SettingsError
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.wait import Run
 from tests.bmc.ipmi.conftest import PASSWORD, USER
 from tests.bmc.redfish.conftest import at, certificate, make_pool, redfish  # noqa: F401

@@ -10,7 +10,7 @@ from metalswarm.bmc.change_password import ensure_password
 from metalswarm.bmc.password_journal import Records
 from metalswarm.bmc.pool import BmcPool
 from metalswarm.errors import BmcError, BmcFault
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.wait import Run
 from tests.bmc.simulator import PASSWORD, USER, SimulatedBmc
 

@@ -13,8 +13,8 @@ import yaml
 
 from metalswarm.context import Context
 from metalswarm.settings.codec import pack
-from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.load import load_fleet
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.wait import Run
 from tests.bmc.simulator import PASSWORD, USER, SimulatedBmc
 from tests.unit.ssh.loopback_sshd import make_key

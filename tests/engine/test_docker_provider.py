@@ -16,7 +16,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from metalswarm.pki.authority import Authority, Usage
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from tests.engine.fakemetal.docker_plugin import write_launcher
 from tests.engine.fakemetal.stack import create_stack
 from tests.engine.project import Project

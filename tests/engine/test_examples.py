@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm.settings.checks import CONSUL
+from metalswarm.settings.checking.checks import CONSUL
 from tests.engine.project import CHECKOUT, Project
 from tests.engine.test_docker_provider import Manager
 from tests.engine.test_docker_provider import manager as manager  # the fixture

@@ -110,7 +110,7 @@ def test_a_killed_program_ends_operations_that_wait(chain, tmp_path, verb) -> No
 
 def test_the_update_keeps_its_lock_while_pulumi_deletes_resources(chain) -> None:
     """`volume prune` and `volume restore` must refuse while a host leaves with its volumes."""
-    imports = "from pathlib import Path\nfrom metalswarm.local_files import is_locked\n\n\nclass BaseLink("
+    imports = "from pathlib import Path\nfrom metalswarm.local.local_files import is_locked\n\n\nclass BaseLink("
     locked = '        note(locked=any(map(is_locked, Path(".metalswarm/run").glob("*.lock"))), undo='
     parts = PARTS.replace("class BaseLink(", imports).replace("        note(undo=", locked)
     chain.write(SETTLING, modules={"parts.py": parts})

@@ -21,7 +21,7 @@ CARELESS = """
 import os
 from pathlib import Path
 
-from metalswarm.debug_log import logged
+from metalswarm.logs.debug_log import logged
 from metalswarm.deployment.deploy import read_stacks
 from metalswarm.features.https.host import Host
 from metalswarm.providers import hook

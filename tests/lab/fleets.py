@@ -31,8 +31,8 @@ from metalswarm.docker.engine import ensure_engine
 from metalswarm.docker.spec import EngineResult, EngineSpec
 from metalswarm.errors import MetalError
 from metalswarm.settings.access import Access
-from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.load import load_fleet
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import (
     ClusterSpec,
     ConsulSpec,

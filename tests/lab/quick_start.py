@@ -13,8 +13,8 @@ from lab.api import Lab
 from lab.mirror import ensure_packages
 from lab.registry import busybox_root, write_image
 from lab.spec import LabSpec
-from metalswarm.settings.initial import first_fleet
 from metalswarm.settings.load import load_fleet
+from metalswarm.settings.writing.initial import first_fleet
 from metalswarm.wait import Run
 from tests.lab.fleets import reinstall_all
 from tests.lab.stack import LabStack, fleet_document

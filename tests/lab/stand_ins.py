@@ -18,7 +18,7 @@ from lab.mirror import ensure_packages
 from lab.process import made_once, put_link
 from lab.registry import busybox_root, write_image
 from lab.spec import LabSpec
-from metalswarm.settings.https import HttpsSpec
+from metalswarm.settings.sections.https import HttpsSpec
 from metalswarm.wait import Run
 from tests.lab.postgres import BIN, postgres_root
 from tools.acme import TRAEFIK_VERSION, traefik

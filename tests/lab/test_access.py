@@ -18,7 +18,12 @@ from tests.waiting import wait_for
 from tools.__main__ import consul
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
-COVERS = ("metalswarm/cli/consul.py", "metalswarm/cli/image.py", "metalswarm/swarm/images.py", "metalswarm/docker")
+COVERS = (
+    "metalswarm/cli/consul.py",
+    "metalswarm/cli/image.py",
+    "metalswarm/swarm/image_supply/images.py",
+    "metalswarm/docker",
+)
 
 
 @pytest.fixture(scope="module")

@@ -17,7 +17,7 @@ from tests.lab.stack import LabStack
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("metalswarm/deployment", "metalswarm/features/https", "metalswarm/compose/safe_updates.py")
+COVERS = ("metalswarm/deployment", "metalswarm/features/https", "metalswarm/compose/services/safe_updates.py")
 
 CMS, NEWS = "cms/compose.yaml", "news/compose.yaml"
 

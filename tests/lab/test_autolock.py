@@ -10,7 +10,7 @@ from tests.lab.advice import STATUS, Person
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.root, pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("metalswarm/swarm/autolock.py", "metalswarm/commands/cluster_backup")
+COVERS = ("metalswarm/swarm/membership/autolock.py", "metalswarm/commands/cluster_backup")
 
 stack = snapshot.stack
 MANAGERS = ("n1", "n2", "n3")

@@ -23,7 +23,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
 COVERS = (
     "metalswarm/rollout",
     "metalswarm/docker/probe.py",
-    "metalswarm/swarm/services.py",
+    "metalswarm/swarm/supervision/services.py",
 )
 
 AGENT = {**IDLE, "deploy": ON_WORKERS}

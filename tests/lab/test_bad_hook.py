@@ -22,7 +22,12 @@ from tests.lab.two_pools import (
 )
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("metalswarm/rollout", "providers/hook.py", "metalswarm/swarm/returning.py", "metalswarm/swarm/replicas.py")
+COVERS = (
+    "metalswarm/rollout",
+    "providers/hook.py",
+    "metalswarm/swarm/tasks/returning.py",
+    "metalswarm/swarm/tasks/replicas.py",
+)
 
 
 @pytest.fixture(scope="module")

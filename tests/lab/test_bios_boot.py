@@ -13,8 +13,8 @@ from lab.bmc.client import PowerAct
 from lab.host import run_script
 from metalswarm.context import Context
 from metalswarm.machine.bios import read_bios, stage_bios
-from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.load import load_fleet
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.wait import Run
 from tests.lab.fleets import reinstall_all
 from tests.lab.labs import small_lab

@@ -34,8 +34,8 @@ from metalswarm.netboot.server.prepare import system_files
 from metalswarm.netboot.task import InstallTask
 from metalswarm.settings.access import Access
 from metalswarm.settings.codec import decode, encode
-from metalswarm.settings.credentials import Credentials
-from metalswarm.settings.installation import System
+from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.settings.sections.installation import System
 from metalswarm.ssh.pool import SshPool
 from metalswarm.wait import Run
 from tests.unit.netboot.surveys import ADDRESS, CLIENT, survey

@@ -15,7 +15,7 @@ COVERS = (
     "components/internal/collection.py",
     "components/public",
     "metalswarm/bmc/ipmi/pyghmi_session.py",
-    "metalswarm/settings/in_components.py",
+    "metalswarm/settings/reading/in_components.py",
 )
 
 PROGRAM = """

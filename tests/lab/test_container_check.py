@@ -18,7 +18,7 @@ from tests.lab.two_pools import IDLE, out_of_service, set_services, two_pools
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("metalswarm/rollout", "metalswarm/docker/probe.py", "metalswarm/volumes/lock.py")
+COVERS = ("metalswarm/rollout", "metalswarm/docker/probe.py", "metalswarm/volumes/records/lock.py")
 
 
 @pytest.fixture(scope="module")

@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 
 from metalswarm.context import Context
-from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.load import load_fleet
-from metalswarm.volumes.copies import connect
+from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.volumes.stock.copies import connect
 from metalswarm.wait import Run
 from tests.lab.database import database_stack
 
@@ -21,7 +21,7 @@ pytest.register_assert_rewrite("tests.simulator.contract")
 from tests.simulator.contract import CHECKS, Cluster  # noqa: E402
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
-COVERS = ("tests/simulator", "metalswarm/volumes/copies.py", "metalswarm/volumes/transfer.py")
+COVERS = ("tests/simulator", "metalswarm/volumes/stock/copies.py", "metalswarm/volumes/stock/transfer.py")
 
 
 class LabCluster(Cluster):

@@ -21,7 +21,7 @@ from metalswarm.features.upgrade.packages import download_packages, left_over, u
 from metalswarm.host.facts import observe_facts
 from metalswarm.host.package_managers import packages_of
 from metalswarm.settings.access import Access
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import Deadlines
 from metalswarm.ssh.pool import SshPool
 from metalswarm.ssh.session import Ssh

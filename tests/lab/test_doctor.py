@@ -16,8 +16,8 @@ from metalswarm.commands.doctor import examine as examine_module
 from metalswarm.commands.doctor.report import Examination
 from metalswarm.context import Context
 from metalswarm.host.facts import measure_skew
-from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.load import load_fleet
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.wait import Run
 from tests.lab.fleets import reinstall_all
 from tests.lab.labs import small_lab, ssh

@@ -10,10 +10,10 @@ import pytest
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, PlanRefused
 from metalswarm.settings.spec import OnStuck
-from metalswarm.swarm.join import ensure_node
-from metalswarm.swarm.leave import remove_node
-from metalswarm.swarm.maintain import rebalance
 from metalswarm.swarm.managers import observe_node
+from metalswarm.swarm.membership.join import ensure_node
+from metalswarm.swarm.membership.leave import remove_node
+from metalswarm.swarm.supervision.maintain import rebalance
 from tests.lab.fleets import MemoryRecord, Rack
 from tests.lab.snapshot import engine_hosts
 from tests.lab.stack import busybox_image
@@ -21,7 +21,7 @@ from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.root, pytest.mark.lab]
 
-COVERS = ("metalswarm/swarm/drain.py", "metalswarm/swarm/leave.py")
+COVERS = ("metalswarm/swarm/membership/drain.py", "metalswarm/swarm/membership/leave.py")
 
 BOSS, FIRST, SECOND = HOSTS = ("n1", "n2", "n3")
 SLEEP = ["--", "probe:1", "/bin/busybox", "sleep", "3600"]

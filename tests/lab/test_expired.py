@@ -23,8 +23,8 @@ from metalswarm.consul.state import observe_member
 from metalswarm.docker.config import observe_engine
 from metalswarm.pki.authority import BOTH, Authority
 from metalswarm.settings.spec import Artifact, Identity
-from metalswarm.swarm.join import ensure_node
 from metalswarm.swarm.managers import observe_node
+from metalswarm.swarm.membership.join import ensure_node
 from tests.lab.fleets import SEED, MemoryRecord, Rack, reinstall, reinstall_all, together
 from tests.lab.labs import small_lab
 from tests.waiting import wait_for

@@ -22,7 +22,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
 COVERS = (
     "metalswarm/features/watchdog",
     "metalswarm/machine/fencing.py",
-    "metalswarm/volumes/takeover.py",
+    "metalswarm/volumes/restoring/takeover.py",
     "metalswarm/commands/proposals",
 )
 

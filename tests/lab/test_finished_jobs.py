@@ -8,7 +8,7 @@ from tests.lab.labs import small_lab
 from tests.lab.stack import LabStack
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
-COVERS = ("metalswarm/swarm/jobs.py",)
+COVERS = ("metalswarm/swarm/tasks/jobs.py",)
 
 RUNS = "cat /var/lib/docker/volumes/shop_data/_data/runs"
 SHOP = """

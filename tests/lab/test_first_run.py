@@ -26,7 +26,7 @@ COVERS = (
     "metalswarm/docker/recommended.py",
     "metalswarm/host/download_tools.py",
     "metalswarm/ssh/blocked_login.py",
-    "metalswarm/swarm/mtu.py",
+    "metalswarm/swarm/network/mtu.py",
 )
 
 # The worker has the smallest MTU, so the swarm must follow more than its first manager.

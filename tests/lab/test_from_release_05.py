@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from metalswarm.settings.https import HttpsSpec
+from metalswarm.settings.sections.https import HttpsSpec
 from tests.acme import visit
 from tests.lab.built_site import DOMAIN, MANAGER, certificate_of, context_of, describe_site, write_version
 from tests.lab.database import DB

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from metalswarm.local_files import is_locked
+from metalswarm.local.local_files import is_locked
 from tests.lab.stack import LabStack
 from tests.unit.review.github import TOKEN, Github, serve
 from tests.waiting import wait_for

@@ -19,7 +19,7 @@ COVERS = (
     "metalswarm/rollout/hooks.py",
     "metalswarm/host/job.py",
     "metalswarm/host/measure.py",
-    "metalswarm/settings/tuning.py",
+    "metalswarm/settings/models/tuning.py",
 )
 
 SECRET = "hook-s3cret-7319"

@@ -22,7 +22,12 @@ from tests.lab.stack import IMAGE, PORT, SEED, LabStack, busybox_image, warnings
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
-COVERS = ("metalswarm/pki", "metalswarm/docker", "metalswarm/swarm/images.py", "providers/docker_engine.py")
+COVERS = (
+    "metalswarm/pki",
+    "metalswarm/docker",
+    "metalswarm/swarm/image_supply/images.py",
+    "providers/docker_engine.py",
+)
 
 OLD = ("n1", "n2")
 FOLDERS = ("/etc/docker/metalswarm", "/etc/consul.d/tls")

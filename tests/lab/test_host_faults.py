@@ -27,9 +27,9 @@ from metalswarm.machine.power import reach_power
 from metalswarm.machine.records import HostRecords
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.settings.access import Access, BmcAddress, BmcProtocol
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import Deadlines, DockerSpec, Fleet, Limits, OnLeave, ReadyFloors
-from metalswarm.swarm.join import ensure_node
+from metalswarm.swarm.membership.join import ensure_node
 from metalswarm.wait import Run
 from tests.lab.fleets import MemoryRecord, Rack, reinstall, together, within
 from tests.lab.labs import small_lab, ssh

@@ -29,8 +29,8 @@ from metalswarm.host.packages import unstoppable
 from metalswarm.host.ready import ReadySpec, make_ready, observe_ready, prove_new_incarnation, release_host
 from metalswarm.rollout.hooks import end_hook, ensure_hook
 from metalswarm.settings.access import Access
-from metalswarm.settings.credentials import Credentials
-from metalswarm.settings.requirements import Amount, DiskSpec, Expectations, NicSpec
+from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.settings.sections.requirements import Amount, DiskSpec, Expectations, NicSpec
 from metalswarm.settings.spec import Artifact, Deadlines, DockerSpec, Fleet, HookSpec, Limits, Moment, ReadyFloors
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Pending, Run, wait_until

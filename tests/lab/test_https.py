@@ -15,7 +15,7 @@ from tests.lab.stack import LabStack, warnings
 from tests.lab.stand_ins import offer_images
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("metalswarm/features/https", "metalswarm/compose/proxy.py", "metalswarm/compose/routes.py")
+COVERS = ("metalswarm/features/https", "metalswarm/compose/generated/proxy.py", "metalswarm/compose/services/routes.py")
 
 WIKI_LABELS = {
     "traefik.enable": "true",

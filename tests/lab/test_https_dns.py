@@ -17,7 +17,7 @@ from tests.lab.test_https import containers, write_site
 from tools.acme import LEGO_VERSION, lego_5
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("metalswarm/features/https", "metalswarm/compose/routes.py")
+COVERS = ("metalswarm/features/https", "metalswarm/compose/services/routes.py")
 
 
 def test_a_wildcard_site_gets_its_certificate_by_dns(pulumi_bin: Path, tmp_path: Path) -> None:

@@ -21,8 +21,8 @@ COVERS = (
     "lab/own_kernel.py",
     "lab/machine/user_mode.py",
     "metalswarm/deployment",
-    "metalswarm/swarm/forwarding.py",
-    "metalswarm/swarm/forwarding.sh",
+    "metalswarm/swarm/network/forwarding.py",
+    "metalswarm/swarm/network/forwarding.sh",
 )
 HOSTS = ("n1", "n2", "n3")
 

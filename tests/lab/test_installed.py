@@ -16,7 +16,7 @@ import pytest
 
 from lab.api import Lab
 from lab.mirror import CONSUL_VERSION
-from metalswarm.settings.checks import CONSUL
+from metalswarm.settings.checking.checks import CONSUL
 from tests.lab.fleets import reinstall_all
 from tests.lab.labs import small_lab, ssh
 from tests.lab.terminal import Terminal

@@ -17,7 +17,7 @@ from tests.lab.labs import small_lab
 from tests.lab.stack import LabStack
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
-COVERS = ("metalswarm/swarm/prefetch.py", "metalswarm/docker/image_digest.py")
+COVERS = ("metalswarm/swarm/image_supply/prefetch.py", "metalswarm/docker/image_digest.py")
 
 OTHER = {"n2": "n3", "n3": "n2"}
 

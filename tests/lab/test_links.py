@@ -23,10 +23,10 @@ from metalswarm.features.network.plan import FEATURE
 from metalswarm.host.facts import observe_facts
 from metalswarm.host.network_plan import choose_cards, network_document
 from metalswarm.rollout.system import change_system
-from metalswarm.settings.boot_model import BootModel
-from metalswarm.settings.layout import NetworkSpec
-from metalswarm.settings.links import resolve_network
-from metalswarm.settings.stack_model import HostNetworkModel
+from metalswarm.settings.checking.links import resolve_network
+from metalswarm.settings.models.boot_model import BootModel
+from metalswarm.settings.models.stack_model import HostNetworkModel
+from metalswarm.settings.sections.layout import NetworkSpec
 from metalswarm.wait import Run
 from tests.lab.fleets import Rack, reinstall_all, together
 from tests.lab.labs import small_lab
@@ -36,7 +36,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.full]
 COVERS = (
     "metalswarm/features/network",
     "metalswarm/host/network_plan.py",
-    "metalswarm/settings/links.py",
+    "metalswarm/settings/checking/links.py",
 )
 
 HOSTS, ROUTER = ("n1", "n2"), "n3"

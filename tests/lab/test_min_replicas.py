@@ -11,7 +11,11 @@ from tests.lab.stack import LabStack
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("metalswarm/swarm/redundancy", "metalswarm/deployment/minimum.py", "metalswarm/volumes/last_copies.py")
+COVERS = (
+    "metalswarm/swarm/redundancy",
+    "metalswarm/deployment/minimum.py",
+    "metalswarm/volumes/updating/last_copies.py",
+)
 
 HOSTS = ("n1", "n2", "n3")
 DATA = "/var/lib/docker/volumes/data_rows/_data"

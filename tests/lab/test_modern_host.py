@@ -16,7 +16,7 @@ from metalswarm.features.contract import FeatureChange
 from metalswarm.features.host import change_features
 from metalswarm.features.images.plan import FEATURE
 from metalswarm.features.watchdog.files import SCRIPT as WATCHDOG
-from metalswarm.swarm.prefetch import ImageMissing, images_before_move
+from metalswarm.swarm.image_supply.prefetch import ImageMissing, images_before_move
 from tests.lab.fleets import Rack, reinstall_all, together
 from tests.lab.labs import small_lab, ssh
 from tests.lab.test_limited_registry import Registry, digest_of

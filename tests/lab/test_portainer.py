@@ -23,8 +23,8 @@ from tests.waiting import wait_for
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
 COVERS = (
     "metalswarm/portainer",
-    "metalswarm/compose/portainer.py",
-    "metalswarm/compose/portainer.yml",
+    "metalswarm/compose/generated/portainer.py",
+    "metalswarm/compose/generated/portainer.yml",
     "metalswarm/commands/status/portainer.py",
     "providers/portainer_environment.py",
     "lab/portainer",

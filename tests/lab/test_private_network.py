@@ -27,7 +27,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
 COVERS = (
     "metalswarm/features/private_network",
     "metalswarm/features/members.py",
-    "metalswarm/settings/private_network.py",
+    "metalswarm/settings/sections/private_network.py",
 )
 
 HOSTS = ("n1", "n2", "n3", "n4")

@@ -18,7 +18,11 @@ from tests.lab.stack import LabStack, busybox_image
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
-COVERS = ("metalswarm/deployment/command.py", "metalswarm/deployment/images.py", "metalswarm/swarm/prefetch.py")
+COVERS = (
+    "metalswarm/deployment/command.py",
+    "metalswarm/deployment/images.py",
+    "metalswarm/swarm/image_supply/prefetch.py",
+)
 
 PASSWORD = "tests-only-geheim"
 

@@ -25,7 +25,13 @@ from tests.lab.test_netboot import boot_order, booting_stack
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
-COVERS = ("lab/machine", "lab/switch.py", "metalswarm/host", "metalswarm/netboot", "metalswarm/swarm/ingress.py")
+COVERS = (
+    "lab/machine",
+    "lab/switch.py",
+    "metalswarm/host",
+    "metalswarm/netboot",
+    "metalswarm/swarm/network/ingress.py",
+)
 
 HOSTS = ("n1", "n2")
 SHOP = """

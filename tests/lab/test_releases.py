@@ -17,7 +17,11 @@ from tests.lab.stack import IMAGE, LabStack
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
-COVERS = ("metalswarm/deployment", "metalswarm/compose/stages.py", "metalswarm/compose/safe_updates.py")
+COVERS = (
+    "metalswarm/deployment",
+    "metalswarm/compose/services/stages.py",
+    "metalswarm/compose/services/safe_updates.py",
+)
 
 HOSTS, PORT = ("n1", "n2"), 8088
 VERSIONS = ("1", "2", "3", "bad-migration", "crashing", "unhealthy")

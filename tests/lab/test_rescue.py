@@ -25,9 +25,9 @@ from metalswarm.context import Context
 from metalswarm.docker.engine import ensure_engine
 from metalswarm.docker.spec import EngineSpec
 from metalswarm.errors import MetalError
-from metalswarm.swarm.join import ensure_node
+from metalswarm.swarm.membership.join import ensure_node
 from metalswarm.swarm.record import ReachedRecord
-from metalswarm.volumes.record import Record
+from metalswarm.volumes.records.record import Record
 from tests.lab.fleets import SEED, Members, reinstall_all, within
 from tests.lab.labs import small_lab
 

@@ -15,14 +15,14 @@ from lab.bmc.client import PowerAct
 from metalswarm.docker.api import DockerApi, EngineRefused
 from metalswarm.docker.config import observe_engine, tls_context
 from metalswarm.pki.authority import BOTH, Authority, trusted, trusted_for_users
-from metalswarm.swarm.join import ensure_node
-from metalswarm.swarm.maintain import rotate_swarm
+from metalswarm.swarm.membership.join import ensure_node
+from metalswarm.swarm.supervision.maintain import rotate_swarm
 from tests.lab.fleets import SEED, MemoryRecord, Rack, together, within
 from tests.lab.snapshot import engine_hosts
 
 pytestmark = pytest.mark.lab
 
-COVERS = ("metalswarm/swarm/maintain.py", "metalswarm/pki", "metalswarm/docker/config.py")
+COVERS = ("metalswarm/swarm/supervision/maintain.py", "metalswarm/pki", "metalswarm/docker/config.py")
 
 MANAGERS = ("n1", "n2", "n3")
 ALL = (*MANAGERS, "n4")

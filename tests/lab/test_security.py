@@ -13,7 +13,7 @@ import pytest
 from metalswarm.commands.cluster_backup.backup import unseal
 from metalswarm.consul.spec import CONFIG, KEYRING
 from metalswarm.errors import MetalError
-from metalswarm.settings.seeds import rotation_number
+from metalswarm.settings.secrets.seeds import rotation_number
 from tests.engine.project import CHECKOUT
 from tests.lab.credentials import Credential
 from tests.lab.running_up import RunningUp
@@ -25,7 +25,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.engine]
 COVERS = (
     "metalswarm/pki",
     "metalswarm/features/ssh_keys",
-    "metalswarm/settings/seeds.py",
+    "metalswarm/settings/secrets/seeds.py",
     "metalswarm/consul/rotate.py",
 )
 

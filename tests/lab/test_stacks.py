@@ -18,7 +18,7 @@ import pytest
 import yaml
 
 from lab.api import Lab
-from metalswarm.compose.names import secret_name
+from metalswarm.compose.syntax.names import secret_name
 from metalswarm.swarm.spec import OWNER_LABEL
 from tests.lab.labs import small_lab
 from tests.lab.stack import IMAGE, SEED, LabStack, busybox_image, warnings
@@ -29,7 +29,7 @@ COVERS = (
     "metalswarm/compose",
     "metalswarm/deployment/deploy.py",
     "metalswarm/deployment/command.py",
-    "metalswarm/swarm/services.py",
+    "metalswarm/swarm/supervision/services.py",
     "components/internal/workloads.py",
     "providers/docker_stacks.py",
 )

@@ -10,7 +10,7 @@ from tests.lab.labs import small_lab
 from tests.lab.stack import LabStack
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("components/swarm.py", "metalswarm/settings/in_code.py")
+COVERS = ("components/swarm.py", "metalswarm/settings/reading/in_code.py")
 
 PROGRAM = """
 import metalswarm

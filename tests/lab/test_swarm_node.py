@@ -14,10 +14,10 @@ import pytest
 from metalswarm.docker.config import tls_context
 from metalswarm.errors import Cancelled, ClusterError, PlanRefused
 from metalswarm.pki.authority import Authority
-from metalswarm.swarm.gates import wait_formed
-from metalswarm.swarm.join import ensure_node
-from metalswarm.swarm.leave import remove_node
 from metalswarm.swarm.managers import observe_node
+from metalswarm.swarm.membership.gates import wait_formed
+from metalswarm.swarm.membership.join import ensure_node
+from metalswarm.swarm.membership.leave import remove_node
 from metalswarm.swarm.plan import BirthRecord, Role
 from metalswarm.swarm.spec import NodeResult, NodeSpec
 from metalswarm.wait import Run

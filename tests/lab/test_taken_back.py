@@ -12,7 +12,7 @@ from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.root, pytest.mark.lab, pytest.mark.engine]
 
-COVERS = ("providers", "metalswarm/runtime/provider", "metalswarm/swarm/join.py")
+COVERS = ("providers", "metalswarm/runtime/provider", "metalswarm/swarm/membership/join.py")
 
 stack = snapshot.stack
 

@@ -13,7 +13,7 @@ from tests.lab.tutorial import DOMAIN, MANAGERS, WORKER, Reader, tutorial_reader
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("docs/tutorial.md", "examples/shop", "metalswarm/features/https", "metalswarm/compose/proxy.py")
+COVERS = ("docs/tutorial.md", "examples/shop", "metalswarm/features/https", "metalswarm/compose/generated/proxy.py")
 
 
 def test_from_a_dockerfile_to_a_site_that_survives_a_dead_server(pulumi_bin: Path, compose_bin: Path, tmp_path: Path):

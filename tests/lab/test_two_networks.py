@@ -10,7 +10,7 @@ import pytest
 
 from lab.api import Lab
 from metalswarm.settings.spec import SwarmSpec
-from metalswarm.swarm.join import ensure_node
+from metalswarm.swarm.membership.join import ensure_node
 from metalswarm.swarm.spec import NodeResult
 from tests.lab.fleets import MemoryRecord, Rack, reinstall, together
 from tests.lab.labs import small_lab

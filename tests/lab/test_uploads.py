@@ -27,7 +27,7 @@ from tests.lab.stack import LabStack
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
 COVERS = (
-    "metalswarm/compose/late_defaults.py",
+    "metalswarm/compose/services/late_defaults.py",
     "metalswarm/deployment/late_defaults.py",
     "metalswarm/docker/export_layers.py",
 )

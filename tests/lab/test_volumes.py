@@ -16,7 +16,7 @@ from tests.lab.stack import warnings
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
-COVERS = ("metalswarm/volumes", "metalswarm/compose/volumes.py", "metalswarm/deployment/changed.py")
+COVERS = ("metalswarm/volumes", "metalswarm/compose/services/volumes.py", "metalswarm/deployment/changed.py")
 
 
 @pytest.fixture(scope="module")

@@ -16,7 +16,7 @@ from tests.lab.stack import warnings
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
-COVERS = ("metalswarm/volumes", "metalswarm/volumes/status.py", "metalswarm/cli/volume.py")
+COVERS = ("metalswarm/volumes", "metalswarm/volumes/inspecting/status.py", "metalswarm/cli/volume.py")
 
 COPY = r"{}: [\d.]+ \w+, last write \d{{4}}-\d\d-\d\d [\d:]+ UTC"
 

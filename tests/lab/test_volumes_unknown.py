@@ -7,7 +7,7 @@ import pytest
 from tests.lab.database import DATA, DB, VOLUME, database_stack
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
-COVERS = ("metalswarm/volumes", "metalswarm/swarm/leave.py")
+COVERS = ("metalswarm/volumes", "metalswarm/swarm/membership/leave.py")
 
 
 def test_data_that_the_swarm_cannot_show_is_neither_ignored_nor_erased() -> None:

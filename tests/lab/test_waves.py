@@ -23,7 +23,7 @@ from metalswarm.features.reboot.plan import FEATURE
 from metalswarm.host.reboot import read_boot_id
 from metalswarm.rollout.rolling import Layer, rolling
 from metalswarm.rollout.system import change_system
-from metalswarm.swarm.join import ensure_node
+from metalswarm.swarm.membership.join import ensure_node
 from metalswarm.swarm.state import observe_view
 from metalswarm.wait import Run
 from tests.lab.fleets import MemoryRecord, Rack, reinstall, together

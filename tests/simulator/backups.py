@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 from metalswarm.ssh.session import Completed
-from metalswarm.volumes.backup_paths import FOLDER, REPOSITORY, STATE
+from metalswarm.volumes.backups.backup_paths import FOLDER, REPOSITORY, STATE
 from tests.simulator.hosts import DATA, MIB, Directory, Host
 from tests.simulator.swarm import EPOCH
 

@@ -17,9 +17,9 @@ import pytest
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineRefused
 from metalswarm.errors import HostError
-from metalswarm.volumes.census_spec import DATA, Kind, Marker, Stock
-from metalswarm.volumes.copies import Volume, connect, read_stock
-from metalswarm.volumes.transfer import Paths, Transfer, end_transfer
+from metalswarm.volumes.stock.census_spec import DATA, Kind, Marker, Stock
+from metalswarm.volumes.stock.copies import Volume, connect, read_stock
+from metalswarm.volumes.stock.transfer import Paths, Transfer, end_transfer
 from metalswarm.wait import Pending, wait_until
 from tests.lab.stack import IMAGE
 

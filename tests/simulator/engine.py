@@ -33,7 +33,7 @@ from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.provider.session import Session
 from metalswarm.runtime.provider.stack_state import read_built
 from metalswarm.runtime.server.unfinished import Unfinished
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import Fleet
 from metalswarm.swarm.spec import NodeSpec
 from tests.simulator.world import World

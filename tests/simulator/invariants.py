@@ -9,8 +9,8 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
 from metalswarm.commands.status.report import FleetStatus
-from metalswarm.volumes.backup_paths import REPOSITORY
-from metalswarm.volumes.listing import Listing
+from metalswarm.volumes.backups.backup_paths import REPOSITORY
+from metalswarm.volumes.inspecting.listing import Listing
 from tests.simulator.engine import Outcome
 from tests.simulator.hosts import DATA
 from tests.simulator.ledger import Command, spell

@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING
 
 from metalswarm.actions import Action, Verb
 from metalswarm.cluster.rollout_state.disrupt import DRAINED_NOTE
-from metalswarm.compose.volumes import VOLUME_LABEL
+from metalswarm.compose.services.volumes import VOLUME_LABEL
 from metalswarm.deployment.objects import mounts_of
-from metalswarm.volumes.census_spec import series_of
-from metalswarm.volumes.snapshots import restored_from
+from metalswarm.volumes.decisions.snapshots import restored_from
+from metalswarm.volumes.stock.census_spec import series_of
 from tests.simulator.hosts import DATA, Container, Directory, Host
 from tests.simulator.replicated import check_minimum
 from tests.simulator.swarm import Node, replicas_of

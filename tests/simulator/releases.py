@@ -6,7 +6,7 @@ import json
 import shutil
 from dataclasses import replace
 
-from metalswarm.compose.volumes import VOLUME_LABEL, with_volumes
+from metalswarm.compose.services.volumes import VOLUME_LABEL, with_volumes
 from metalswarm.swarm.spec import WITNESS_FILE
 from tests.simulator.simulation import Simulation
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from metalswarm.compose.min_replicas import MIN_REPLICAS
+from metalswarm.compose.services.min_replicas import MIN_REPLICAS
 
 if TYPE_CHECKING:
     from tests.simulator.hosts import Host

@@ -24,11 +24,11 @@ from metalswarm.commands.status.report import FleetStatus
 from metalswarm.errors import MetalError
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings import load
-from metalswarm.settings.credentials import Credentials
-from metalswarm.settings.parse import read_intent
 from metalswarm.settings.problems import Problems
+from metalswarm.settings.reading.parse import read_intent
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import Fleet
-from metalswarm.volumes.listing import Listing
+from metalswarm.volumes.inspecting.listing import Listing
 from tests.simulator import wiring
 from tests.simulator.clock import Killed
 from tests.simulator.engine import OWNER, Engine, Outcome, program

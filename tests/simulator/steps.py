@@ -14,7 +14,7 @@ import yaml
 from metalswarm.actions import Action, Verb
 from metalswarm.cli import volume_backups
 from metalswarm.errors import SettingsError
-from metalswarm.volumes.observe import UNASKED_LABEL
+from metalswarm.volumes.records.observe import UNASKED_LABEL
 from tests.lab.advice import advice_of, parts_of
 from tests.simulator import backups, docker, invariants, recovery, releases
 from tests.simulator.edits import WEB, EditSteps

@@ -10,7 +10,7 @@ import pytest
 from metalswarm.errors import Cancelled, HostError
 from metalswarm.features.upgrade.host import Host as Upgrade
 from metalswarm.rollout import rolling, system
-from metalswarm.swarm import prefetch
+from metalswarm.swarm.image_supply import prefetch
 from metalswarm.volumes import move
 from tests.simulator import docker
 from tests.simulator.histories import Result, play

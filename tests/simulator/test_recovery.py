@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from metalswarm.commands.status import report
-from metalswarm.volumes.backup_paths import REPOSITORY
+from metalswarm.volumes.backups.backup_paths import REPOSITORY
 from tests.simulator.histories import play
 from tests.simulator.steps import Operator, started
 

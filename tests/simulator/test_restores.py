@@ -12,7 +12,7 @@ import typer
 
 from metalswarm.actions import Action, Verb
 from metalswarm.cli import volume_backups
-from metalswarm.compose.volumes import VOLUME_LABEL
+from metalswarm.compose.services.volumes import VOLUME_LABEL
 from metalswarm.swarm.spec import OWNER_LABEL
 from tests.simulator.hosts import DATA
 from tests.simulator.ledger import Command

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from metalswarm.volumes.observe import UNASKED_LABEL
-from metalswarm.volumes.unasked import possible_members
+from metalswarm.volumes.inspecting.unasked import possible_members
+from metalswarm.volumes.records.observe import UNASKED_LABEL
 from tests.simulator.histories import play
 from tests.simulator.steps import Operator, started
 

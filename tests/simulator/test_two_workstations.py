@@ -10,8 +10,8 @@ from metalswarm.context import Context
 from metalswarm.docker.spec import RECONFIGURED
 from metalswarm.errors import PlanRefused
 from metalswarm.swarm.spec import WITNESS_FILE
-from metalswarm.volumes.lock import locked_for_command
-from metalswarm.volumes.record import Record
+from metalswarm.volumes.records.lock import locked_for_command
+from metalswarm.volumes.records.record import Record
 from metalswarm.wait import Run
 from tests.simulator import test_guards
 from tests.simulator.hosts import DATA, Directory

@@ -1,4 +1,4 @@
-"""Stand-ins for the scripts of metalswarm/volumes/copies.py, and for rsync."""
+"""Stand-ins for the scripts of metalswarm/volumes/stock/copies.py, and for rsync."""
 
 from __future__ import annotations
 

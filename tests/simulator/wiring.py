@@ -29,9 +29,9 @@ from metalswarm.host.ready import write_claim
 from metalswarm.host.spec import ReadyResult, ReadyStatus
 from metalswarm.machine.fencing import reach_leaver
 from metalswarm.pki.authority import Authority
-from metalswarm.settings.credentials import Credentials
-from metalswarm.swarm.task_errors import TaskErrors
-from metalswarm.volumes.transfer import Transfer
+from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.swarm.tasks.task_errors import TaskErrors
+from metalswarm.volumes.stock.transfer import Transfer
 from metalswarm.wait import Pending, Run, wait_until
 from tests.simulator import docker, locks, volumes, watchdog
 from tests.simulator.connections import BmcPool, Consul, Ssh, SshPool

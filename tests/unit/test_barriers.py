@@ -14,11 +14,11 @@ from metalswarm.consul import formed as consul
 from metalswarm.consul.plan import Voters
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.ssh.forwarding import ForwardingForbidden
 from metalswarm.stackengine import ring
-from metalswarm.swarm import gates as swarm
 from metalswarm.swarm.managers import ReachableManagers
+from metalswarm.swarm.membership import gates as swarm
 from metalswarm.swarm.state import View
 from metalswarm.wait import Pending, Run
 from tests.unit.small_fleet import document, small_fleet

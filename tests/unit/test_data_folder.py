@@ -13,7 +13,7 @@ import pytest
 
 from metalswarm.commands.cluster_backup.backup import backup_folder
 from metalswarm.errors import SettingsError
-from metalswarm.local_files import check_data
+from metalswarm.local.local_files import check_data
 from metalswarm.machine.records import Entry, HostRecords
 from metalswarm.machine.unsaved import read_unsaved
 from metalswarm.runtime.provider.presence import Presence

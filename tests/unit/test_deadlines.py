@@ -25,7 +25,7 @@ from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault
 from metalswarm.locks import timeout
 from metalswarm.settings.access import BmcAddress, BmcProtocol
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import Artifact, Deadlines, SwarmSpec
 from metalswarm.stackengine import api as controller
 from metalswarm.stackengine import node as deregistration
@@ -33,12 +33,12 @@ from metalswarm.stackengine import node as manager
 from metalswarm.stackengine import ring
 from metalswarm.stackengine.driver import NodeSettings, Start
 from metalswarm.stackengine.spec import ManagerNodeSpec
-from metalswarm.swarm import join as node
-from metalswarm.swarm import leave
-from metalswarm.swarm import leave as left
-from metalswarm.swarm import maintain as rotate
+from metalswarm.swarm.membership import join as node
+from metalswarm.swarm.membership import leave
+from metalswarm.swarm.membership import leave as left
 from metalswarm.swarm.plan import Role
 from metalswarm.swarm.spec import NodeSpec
+from metalswarm.swarm.supervision import maintain as rotate
 from metalswarm.wait import LOOK_SECONDS, Deadline, Run
 from tests.unit.small_fleet import small_fleet
 

@@ -7,10 +7,10 @@ import threading
 import httpx
 import pytest
 
-from metalswarm import debug_log
-from metalswarm.debug_log import hide_arguments, logged, start_debug_log
 from metalswarm.errors import InputError
-from metalswarm.logged_http import LoggedClient
+from metalswarm.logs import debug_log
+from metalswarm.logs.debug_log import hide_arguments, logged, start_debug_log
+from metalswarm.logs.logged_http import LoggedClient
 
 
 @pytest.fixture

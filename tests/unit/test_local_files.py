@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from metalswarm.errors import SettingsError
-from metalswarm.local_files import check_data, create_files, needed, write_file
+from metalswarm.local.local_files import check_data, create_files, needed, write_file
 from metalswarm.settings.data_folder import DataFolder
 
 

@@ -14,7 +14,7 @@ import pytest
 from metalswarm.compose.stacks import read_sources
 from metalswarm.deployment.builds.builder import Builder, DockerFailed
 from metalswarm.masking import keep_secret_settings, keep_secrets, masked, masked_output
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.wait import Run
 from tests.unit.small_fleet import document, small_fleet
 

@@ -16,7 +16,7 @@ from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault
 from metalswarm.machine.records import HostKeys
 from metalswarm.settings.access import Access
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.ssh.pool import SshPool
 from metalswarm.wait import Run
 from tests.unit.small_fleet import small_fleet

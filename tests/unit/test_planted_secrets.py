@@ -12,11 +12,11 @@ from metalswarm.commands.status.report import Check
 from metalswarm.compose.stacks import read_sources
 from metalswarm.compose.values import read_values
 from metalswarm.context import Context
-from metalswarm.debug_log import logged
+from metalswarm.logs.debug_log import logged
+from metalswarm.logs.update_log import UpdateLog
 from metalswarm.runtime.provider.session import Session
-from metalswarm.settings.credentials import Credentials
-from metalswarm.swarm.task_errors import TaskErrors
-from metalswarm.update_log import UpdateLog
+from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.swarm.tasks.task_errors import TaskErrors
 from metalswarm.wait import Run
 from tests.planted_secrets import STORED, leaks, plant, printed
 from tests.unit.features.test_notify import watch as watch

@@ -11,11 +11,11 @@ from pathlib import Path
 import pytest
 
 from metalswarm.commands.cluster_backup.backup import check_snapshot, unseal
+from metalswarm.logs.update_log import read_logs
 from metalswarm.machine.records import HostRecords
 from metalswarm.settings.codec import decode
 from metalswarm.settings.data_folder import DataFolder
-from metalswarm.update_log import read_logs
-from metalswarm.volumes.known import Known
+from metalswarm.volumes.records.known import Known
 
 RELEASED = Path(__file__).parents[1] / "released"
 OWNERS = {"70effa7": "team/prod", "0.3": "metalswarm/dev", "0.4": "metalswarm/dev", "0.5": "metalswarm/dev"}

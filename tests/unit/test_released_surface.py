@@ -15,8 +15,8 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from metalswarm.components.internal.outputs import fleet_outputs
-from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.load import load_fleet
+from metalswarm.settings.secrets.credentials import Credentials
 from tests.surface import CHECKOUT, arguments_of, find_surface
 
 RELEASED = CHECKOUT / "tests/released"

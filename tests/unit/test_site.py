@@ -8,7 +8,7 @@ import pytest
 from metalswarm.context import Context
 from metalswarm.errors import MetalError
 from metalswarm.settings.access import Access
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import Deadlines, DockerSpec, Fleet, HostFacts, Limits, ReadyFloors
 from metalswarm.wait import Run
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm.update_log import UpdateLog, read_log, read_logs
+from metalswarm.logs.update_log import UpdateLog, read_log, read_logs
 
 N4 = "urn:pulumi:dev::shop::metalswarm:index:ReadyHost$pulumi-python:dynamic/metalswarm:Power::n4"
 

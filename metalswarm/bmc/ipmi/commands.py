@@ -12,7 +12,7 @@ from metalswarm.bmc.quirks import Treatment
 from metalswarm.bmc.rmcp.packets import Reply, Request
 from metalswarm.errors import BUSY_CODES, BmcFault
 from metalswarm.settings.access import BmcAddress
-from metalswarm.settings.identifiers import own_uuid
+from metalswarm.settings.values.identifiers import own_uuid
 
 __all__ = [
     "BUSY",

@@ -17,7 +17,7 @@ from metalswarm.bmc.rmcp.session import check_lengths
 from metalswarm.bmc.rmcp.udp import Endpoint
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress
-from metalswarm.settings.credentials import BmcLogin
+from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Deadline
 
 __all__ = ["SerialConsole", "open_console"]

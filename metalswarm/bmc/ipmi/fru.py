@@ -14,7 +14,7 @@ from pyghmi.ipmi.fru import FRU
 
 from metalswarm.bmc.ipmi.connection import IpmiConnection
 from metalswarm.bmc.ipmi.pyghmi import SessionCommand
-from metalswarm.settings.identifiers import own_serial
+from metalswarm.settings.values.identifiers import own_serial
 
 __all__ = ["Fru", "own_serial", "parse_fru", "read_fru"]
 

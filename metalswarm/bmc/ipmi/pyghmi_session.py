@@ -19,10 +19,10 @@ from metalswarm.bmc.rmcp.login import LoginRefused
 from metalswarm.bmc.rmcp.packets import Reply, Request
 from metalswarm.bmc.rmcp.session import FormerSession, NoReply, check_lengths, refusal
 from metalswarm.bmc.rmcp.udp import Endpoint
-from metalswarm.debug_log import logged
 from metalswarm.errors import BmcError, BmcFault
+from metalswarm.logs.debug_log import logged
 from metalswarm.settings.access import BmcAddress
-from metalswarm.settings.credentials import BmcLogin
+from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Deadline
 
 __all__ = ["PyghmiSession"]

@@ -15,7 +15,7 @@ from metalswarm.bmc.rmcp.session import NoReply, Session
 from metalswarm.bmc.rmcp.udp import Unreachable
 from metalswarm.errors import BmcFault
 from metalswarm.settings.access import BmcAddress
-from metalswarm.settings.credentials import BmcLogin
+from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Deadline
 
 __all__ = [

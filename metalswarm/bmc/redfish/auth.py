@@ -12,7 +12,7 @@ from metalswarm.bmc.redfish.http import Answer, CertificateRefused, Garbled, Han
 from metalswarm.bmc.rmcp.udp import Unreachable
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress
-from metalswarm.settings.credentials import BmcLogin
+from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Deadline, Run
 
 __all__ = [

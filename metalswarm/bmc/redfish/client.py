@@ -45,8 +45,8 @@ from metalswarm.bmc.redfish.media import RedfishMedia
 from metalswarm.bmc.redfish.power_restore import POLICY, read_restore, set_restore
 from metalswarm.bmc.redfish.systems import device_of, find_system, link_to, member_paths, systems_of
 from metalswarm.errors import BmcError, BmcFault
-from metalswarm.settings.identifiers import own_serial, own_uuid
 from metalswarm.settings.spec import PowerRestore
+from metalswarm.settings.values.identifiers import own_serial, own_uuid
 
 __all__ = ["RedfishBmc", "Service", "decode_power_state", "offered_resets", "reset_action", "reset_type"]
 

@@ -16,7 +16,7 @@ from metalswarm.bmc.redfish.tls import CipherRefused
 from metalswarm.bmc.rmcp.udp import Unreachable
 from metalswarm.errors import BUSY_CODES, BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress
-from metalswarm.settings.credentials import BmcLogin
+from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Deadline, Progress, Run
 
 __all__ = ["ROOT", "Asks", "RedfishConnection", "patch", "untrusted"]

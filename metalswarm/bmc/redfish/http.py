@@ -23,8 +23,8 @@ from metalswarm.bmc.redfish.tls import (
     refuses_ciphers,
 )
 from metalswarm.bmc.rmcp.udp import Endpoint, Route, Unreachable
-from metalswarm.debug_log import logged
 from metalswarm.errors import Cancelled
+from metalswarm.logs.debug_log import logged
 from metalswarm.wait import Deadline
 
 __all__ = [

@@ -9,7 +9,7 @@ from typing import Any
 from uuid import UUID
 
 from metalswarm.bmc.redfish.systems import Reads, link_to, member_paths
-from metalswarm.settings.identifiers import own_uuid
+from metalswarm.settings.values.identifiers import own_uuid
 
 __all__ = ["host_macs", "macs_of", "read_cards", "text_of", "uuid_of"]
 

@@ -13,7 +13,7 @@ from metalswarm.bmc.redfish.connection import RedfishConnection
 from metalswarm.bmc.redfish.http import Answer
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress
-from metalswarm.settings.identifiers import same_serial, same_uuid
+from metalswarm.settings.values.identifiers import same_serial, same_uuid
 
 __all__ = ["device_of", "find_system", "link_to", "member_paths", "members_of", "next_page", "same_uuid", "systems_of"]
 

@@ -26,7 +26,7 @@ from metalswarm.bmc.redfish.systems import link_to, member_paths
 from metalswarm.bmc.rmcp.udp import Unreachable
 from metalswarm.errors import BmcFault
 from metalswarm.settings.access import BmcAddress
-from metalswarm.settings.credentials import BmcLogin
+from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Deadline, Run
 
 __all__ = ["RedfishAccount", "RedfishPasswordLogin"]

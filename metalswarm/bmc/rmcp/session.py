@@ -24,10 +24,10 @@ from metalswarm.bmc.rmcp.packets import (
     unseal,
 )
 from metalswarm.bmc.rmcp.udp import Endpoint, UdpWire, Unreachable
-from metalswarm.debug_log import logged
 from metalswarm.errors import BUSY_CODES, BmcError, BmcFault
+from metalswarm.logs.debug_log import logged
 from metalswarm.settings.access import BmcAddress
-from metalswarm.settings.credentials import BmcLogin
+from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Deadline
 
 __all__ = ["FormerSession", "NoReply", "Session", "check_lengths", "refusal"]

@@ -16,8 +16,8 @@ from typing import Any
 import yaml
 
 from lab.spec import LabSpec
-from metalswarm.settings.credentials import SEED_BYTES
 from metalswarm.settings.data_folder import DataFolder
+from metalswarm.settings.secrets.credentials import SEED_BYTES
 
 __all__ = ["Demo"]
 

@@ -13,7 +13,7 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
-from metalswarm.local_files import write_file
+from metalswarm.local.local_files import write_file
 
 
 @dataclass(frozen=True)

@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from metalswarm.commands.adopt.observe import HostState
 from metalswarm.errors import PlanRefused
 from metalswarm.host.marker import MarkerState
-from metalswarm.settings.fields import is_name
+from metalswarm.settings.values.fields import is_name
 
 __all__ = ["refuse_foreign", "refuse_names", "refuse_other_cluster"]
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from metalswarm.commands.adopt.observe import ClusterState
 from metalswarm.commands.adopt.settings import Adopted
-from metalswarm.settings.credentials import setup_commands
+from metalswarm.settings.secrets.credentials import setup_commands
 from metalswarm.ssh.connection import fingerprint
 
 __all__ = ["remarks", "report_text"]

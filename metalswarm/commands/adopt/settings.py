@@ -11,11 +11,11 @@ from typing import Any
 from metalswarm.commands.adopt.observe import ClusterState, ConsulState, HostState
 from metalswarm.commands.adopt.refusals import refuse_foreign, refuse_names, refuse_other_cluster
 from metalswarm.settings.access import with_port
+from metalswarm.settings.checking.networks import overlays, parse_address
 from metalswarm.settings.codec import encode
-from metalswarm.settings.identifiers import serial_key, uuid_key
-from metalswarm.settings.networks import overlays, parse_address
-from metalswarm.settings.seeds import split_number
+from metalswarm.settings.secrets.seeds import split_number
 from metalswarm.settings.spec import HostFacts, SwarmSpec
+from metalswarm.settings.values.identifiers import serial_key, uuid_key
 
 __all__ = [
     "AdoptOptions",

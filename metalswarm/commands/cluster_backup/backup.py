@@ -32,11 +32,11 @@ from metalswarm.docker.data import swarm_folder
 from metalswarm.errors import SILENT, Cancelled, ClusterError, HostError, MetalError
 from metalswarm.pki.secrets import derive
 from metalswarm.script_files import read_script
-from metalswarm.settings.seeds import Seeds, all_seeds
+from metalswarm.settings.secrets.seeds import Seeds, all_seeds
 from metalswarm.settings.spec import Fleet
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.managers import ReachableManagers
-from metalswarm.swarm.nodes import rewrite
+from metalswarm.swarm.membership.nodes import rewrite
 from metalswarm.swarm.state import View
 from metalswarm.wait import Deadline, wait_until
 

@@ -9,7 +9,7 @@ from metalswarm.advice import by_bmc
 from metalswarm.cluster.quorum import majority
 from metalswarm.cluster.verdict import Refuse
 from metalswarm.errors import PlanRefused
-from metalswarm.manual import manual
+from metalswarm.local.manual import manual
 
 __all__ = [
     "Recovery",

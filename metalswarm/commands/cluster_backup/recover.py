@@ -35,21 +35,21 @@ from metalswarm.machine.identity import refuse_other_machine
 from metalswarm.machine.observe import own_power
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.access import with_port
-from metalswarm.settings.seeds import split_number
+from metalswarm.settings.secrets.seeds import split_number
 from metalswarm.settings.spec import ClusterSpec
 from metalswarm.swarm.addresses import advertise_address
 from metalswarm.swarm.contents import is_empty
-from metalswarm.swarm.engine import control_listen, leave
-from metalswarm.swarm.join import ensure_node
-from metalswarm.swarm.maintain import CA_LABEL, JOIN_LABEL
 from metalswarm.swarm.managers import ReachableManagers
-from metalswarm.swarm.nodes import prune
+from metalswarm.swarm.membership.engine import control_listen, leave
+from metalswarm.swarm.membership.join import ensure_node
+from metalswarm.swarm.membership.nodes import prune
 from metalswarm.swarm.plan import LocalState, Role
 from metalswarm.swarm.record import ReachedRecord
 from metalswarm.swarm.spec import NodeSpec
 from metalswarm.swarm.state import View, observe_local, observe_view
-from metalswarm.volumes.record import Record
-from metalswarm.volumes.unasked import possible_members
+from metalswarm.swarm.supervision.maintain import CA_LABEL, JOIN_LABEL
+from metalswarm.volumes.inspecting.unasked import possible_members
+from metalswarm.volumes.records.record import Record
 from metalswarm.wait import Deadline, Pending, wait_until
 
 __all__ = [

@@ -12,9 +12,9 @@ from metalswarm.commands.cluster_backup.former import FormerVoter, decide_former
 from metalswarm.consul.state import observe_files
 from metalswarm.context import Context
 from metalswarm.errors import HostError, PlanRefused
+from metalswarm.local.manual import manual
 from metalswarm.machine.observe import is_off
 from metalswarm.machine.records import HostRecords
-from metalswarm.manual import manual
 from metalswarm.settings.spec import HostFacts
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.contents import is_empty

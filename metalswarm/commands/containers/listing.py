@@ -9,9 +9,9 @@ from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
 from metalswarm.deployment.objects import Entry, labels_of, name_of
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import ClusterError
-from metalswarm.swarm.listing import read_candidates, task_of
-from metalswarm.swarm.placement import NodeCandidate, Task, place_of
 from metalswarm.swarm.spec import NAMESPACE
+from metalswarm.swarm.tasks.listing import read_candidates, task_of
+from metalswarm.swarm.tasks.placement import NodeCandidate, Task, place_of
 
 DOCKER = ("docker", "-H", "unix:///var/run/docker.sock")
 _ENDED = ("complete", "failed", "shutdown", "rejected", "orphaned", "remove")

@@ -12,7 +12,7 @@ from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import ClusterError
 from metalswarm.ssh.session import Ssh
-from metalswarm.swarm.images import on_engines
+from metalswarm.swarm.image_supply.images import on_engines
 
 _LONGEST, _SECONDS = 256 * 2**20, 300
 # The end of one follower ends all, so that no service falls silent unnoticed.

@@ -14,13 +14,13 @@ from pathlib import PurePosixPath
 from typing import Any
 
 from metalswarm.commands.containers.listing import Listing
-from metalswarm.compose.volumes import is_system_path
+from metalswarm.compose.services.volumes import is_system_path
 from metalswarm.deployment.objects import Entry, name_of, networks_of
 from metalswarm.errors import ClusterError, InputError
 from metalswarm.host.script import HostScript
-from metalswarm.swarm.listing import service_of
-from metalswarm.swarm.one_offs import ONE_OFF_LABEL, has_ended, is_one_off
-from metalswarm.swarm.placement import NodeCandidate, fits
+from metalswarm.swarm.tasks.listing import service_of
+from metalswarm.swarm.tasks.one_offs import ONE_OFF_LABEL, has_ended, is_one_off
+from metalswarm.swarm.tasks.placement import NodeCandidate, fits
 
 BASH = "/bin/bash"
 _IDLE = HostScript.load("metalswarm.commands.containers", "idle.sh")

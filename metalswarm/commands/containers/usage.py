@@ -10,7 +10,7 @@ from metalswarm.consul.connect import reachable_hosts
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.ssh.session import Ssh
-from metalswarm.swarm.images import on_engines
+from metalswarm.swarm.image_supply.images import on_engines
 
 
 @dataclass(frozen=True)

@@ -9,7 +9,7 @@ from ipaddress import IPv6Address, ip_address, ip_network
 
 from metalswarm.commands.discover.match import Found
 from metalswarm.errors import InputError
-from metalswarm.settings.render import one_line, quoted, scalar
+from metalswarm.settings.writing.render import one_line, quoted, scalar
 
 __all__ = ["HOLD", "Scheme", "bmc_map", "described", "entry_lines", "name_of", "placeholder"]
 

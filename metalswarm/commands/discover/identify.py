@@ -27,9 +27,9 @@ from metalswarm.commands.discover.match import Found, Machine
 from metalswarm.errors import BmcError, BmcFault, Cancelled, SettingsError
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.access import BmcAddress, BmcProtocol, Jump
-from metalswarm.settings.credentials import Credentials
-from metalswarm.settings.identifiers import own_serial, same_serial, same_uuid
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import Limits
+from metalswarm.settings.values.identifiers import own_serial, same_serial, same_uuid
 from metalswarm.wait import Run
 
 __all__ = ["Systems", "ask_ipmi", "ask_redfish", "ids_of", "log_in", "machine_of"]

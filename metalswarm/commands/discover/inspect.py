@@ -22,9 +22,9 @@ from metalswarm.netboot.server.answers import parse_machine
 from metalswarm.netboot.task import Event, InstallTask
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.access import BmcAddress, Jump
-from metalswarm.settings.credentials import Credentials
-from metalswarm.settings.installation import BootSpec
-from metalswarm.settings.requirements import spell_size
+from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.settings.sections.installation import BootSpec
+from metalswarm.settings.sections.requirements import spell_size
 from metalswarm.settings.spec import Deadlines, DockerSpec, Fleet, Limits, ReadyFloors
 from metalswarm.wait import Run
 

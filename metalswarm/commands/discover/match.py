@@ -8,7 +8,7 @@ from enum import StrEnum
 from typing import Any
 
 from metalswarm.settings.access import BmcAddress, BmcProtocol
-from metalswarm.settings.identifiers import same_serial, same_uuid, serial_key, uuid_key
+from metalswarm.settings.values.identifiers import same_serial, same_uuid, serial_key, uuid_key
 
 __all__ = ["Found", "Known", "Machine", "Match", "RedfishRoot", "Verdict", "match"]
 

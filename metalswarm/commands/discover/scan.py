@@ -26,7 +26,7 @@ from metalswarm.commands.discover.match import Found, Known, Match, RedfishRoot,
 from metalswarm.errors import BmcError, Cancelled, InputError
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.access import Jump
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import HostFacts
 from metalswarm.wait import Deadline, Run
 

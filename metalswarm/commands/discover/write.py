@@ -14,12 +14,12 @@ from metalswarm.commands.discover.entries import Scheme, bmc_map, entry_lines, n
 from metalswarm.commands.discover.match import Found, Known, Match, Verdict
 from metalswarm.commands.discover.scan import Discovery
 from metalswarm.errors import InputError, SettingsError
-from metalswarm.local_files import draft_of, write_file
-from metalswarm.manual import settings_page
-from metalswarm.settings.edit import child, with_entries
-from metalswarm.settings.inventory import read_inventory
+from metalswarm.local.local_files import draft_of, write_file
+from metalswarm.local.manual import settings_page
 from metalswarm.settings.problems import Problems
-from metalswarm.settings.render import quoted, schema_comment
+from metalswarm.settings.reading.inventory import read_inventory
+from metalswarm.settings.writing.edit import child, with_entries
+from metalswarm.settings.writing.render import quoted, schema_comment
 
 __all__ = [
     "Written",

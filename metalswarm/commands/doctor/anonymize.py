@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from metalswarm.settings.identifiers import own_uuid
+from metalswarm.settings.values.identifiers import own_uuid
 
 __all__ = ["anonymize"]
 

@@ -51,7 +51,7 @@ from metalswarm.machine.media import check_medium, medium_service
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.access import BmcAddress, BmcProtocol, IpmiDriver
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import EngineRule, HostFacts, HostSpec
 from metalswarm.settings.validate import named_hosts
 from metalswarm.ssh.forwarding import ForwardingForbidden

@@ -7,7 +7,7 @@ from metalswarm.features.floating.answers import Candidate
 from metalswarm.features.floating.files import SCRIPT
 from metalswarm.host.firewall import client_addresses, observe_filter, open_advice
 from metalswarm.host.plan import Shortfall
-from metalswarm.settings.feature_ports import VRRP, feature_ports
+from metalswarm.settings.models.feature_ports import VRRP, feature_ports
 from metalswarm.ssh.session import Ssh
 
 

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from metalswarm.commands.environments.states import Environment
 from metalswarm.errors import PlanRefused
-from metalswarm.manual import manual
-from metalswarm.settings.seeds import seed_name
+from metalswarm.local.manual import manual
+from metalswarm.settings.secrets.seeds import seed_name
 from metalswarm.settings.spec import Fleet
 
 KEEP_SEED = "metalswarm:keep-seed"

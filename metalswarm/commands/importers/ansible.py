@@ -14,7 +14,7 @@ from typing import Any
 
 from metalswarm.commands.importers.rows import Row, ServerList, flatten, ip_in
 from metalswarm.errors import InputError
-from metalswarm.settings.inventory import MOST_HOSTS
+from metalswarm.settings.reading.inventory import MOST_HOSTS
 
 __all__ = ["expand", "is_ansible", "is_ini", "read_groups", "read_ini"]
 

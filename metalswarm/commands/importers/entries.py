@@ -11,7 +11,7 @@ from typing import Any
 from metalswarm.commands.discover.entries import placeholder
 from metalswarm.commands.importers.servers import Server, host_name
 from metalswarm.settings.access import BmcProtocol
-from metalswarm.settings.credentials import BmcLogin
+from metalswarm.settings.secrets.credentials import BmcLogin
 
 __all__ = ["HOLD", "first_document", "host_entry", "profiles_of"]
 

@@ -15,8 +15,8 @@ from metalswarm.commands.importers.documents import read_document, read_document
 from metalswarm.commands.importers.rows import ServerList
 from metalswarm.commands.importers.tables import read_table, read_workbook
 from metalswarm.errors import InputError, SettingsError
-from metalswarm.settings.inventory import MOST_HOSTS
-from metalswarm.settings.yaml_files import MARKS, ForeignLoader, load_yaml
+from metalswarm.settings.reading.inventory import MOST_HOSTS
+from metalswarm.settings.reading.yaml_files import MARKS, ForeignLoader, load_yaml
 
 __all__ = ["decode_list", "read_list"]
 

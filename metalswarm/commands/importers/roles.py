@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Sequence
 
 from metalswarm.commands.importers.rows import Row
-from metalswarm.settings.initial import Fitness
+from metalswarm.settings.writing.initial import Fitness
 
 __all__ = ["fitness_of", "other_device", "role_titles"]
 

@@ -17,11 +17,11 @@ from metalswarm.commands.importers.columns import Field, Named, choose_titles, p
 from metalswarm.commands.importers.roles import fitness_of, other_device, role_titles
 from metalswarm.commands.importers.rows import Notes, Row, ServerList, ip_in
 from metalswarm.settings.access import BmcProtocol
-from metalswarm.settings.credentials import BmcLogin
-from metalswarm.settings.fields import Address, Endpoint, Login, Mac, Port, Serial, Text, Uuid, is_name
-from metalswarm.settings.identifiers import own_serial, own_uuid
-from metalswarm.settings.initial import Fitness, worst_manager
 from metalswarm.settings.problems import Problems
+from metalswarm.settings.secrets.credentials import BmcLogin
+from metalswarm.settings.values.fields import Address, Endpoint, Login, Mac, Port, Serial, Text, Uuid, is_name
+from metalswarm.settings.values.identifiers import own_serial, own_uuid
+from metalswarm.settings.writing.initial import Fitness, worst_manager
 
 __all__ = ["Server", "Taken", "host_name", "lacking", "take_servers"]
 

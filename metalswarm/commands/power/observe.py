@@ -15,8 +15,8 @@ from metalswarm.host.marker import MARKER_PATH, MarkerState, parse_marker
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.spec import ClusterSpec, Fleet
 from metalswarm.ssh.session import ABSENT, READ
-from metalswarm.swarm.listing import read_candidates, read_services, read_tasks
 from metalswarm.swarm.managers import ReachableManagers
+from metalswarm.swarm.tasks.listing import read_candidates, read_services, read_tasks
 from metalswarm.wait import LOOK_SECONDS, Pending
 
 __all__ = ["observe_groups", "observe_outages", "observe_system"]

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from metalswarm.cluster.quorum import majority
-from metalswarm.swarm.placement import NodeCandidate, Service, Task, fits
+from metalswarm.swarm.tasks.placement import NodeCandidate, Service, Task, fits
 
 __all__ = ["Group", "System", "describe_outages", "owner_objection", "quorum_objection"]
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from metalswarm.commands.proposals.draft import Draft
 from metalswarm.commands.status.report import FleetStatus
-from metalswarm.volumes.status import VolumeState, VolumeStatus
+from metalswarm.volumes.inspecting.status import VolumeState, VolumeStatus
 
 __all__ = ["is_leaving", "replace_keeper", "restore_volumes", "volumes_on", "without_backup"]
 

@@ -18,10 +18,10 @@ from metalswarm.commands.proposals.servers import (
     lacks,
 )
 from metalswarm.errors import InputError
-from metalswarm.settings.checks import purpose_of
-from metalswarm.settings.parse import Intent
+from metalswarm.settings.checking.checks import purpose_of
+from metalswarm.settings.models.stack_model import PoolModel, ReadyModel, resolve_ready
+from metalswarm.settings.reading.parse import Intent
 from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec, Purpose, ReadyFloors
-from metalswarm.settings.stack_model import PoolModel, ReadyModel, resolve_ready
 
 __all__ = ["Draft"]
 

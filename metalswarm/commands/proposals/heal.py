@@ -20,7 +20,7 @@ from metalswarm.commands.status.report import NO_JUMP, FleetStatus, HostStatus
 from metalswarm.errors import InputError, PlanRefused
 from metalswarm.settings.spec import ClusterSpec, HostSpec, Purpose
 from metalswarm.settings.validate import natural
-from metalswarm.volumes.status import VolumeStatus
+from metalswarm.volumes.inspecting.status import VolumeStatus
 
 __all__ = ["Finding", "heal", "next_step_after"]
 

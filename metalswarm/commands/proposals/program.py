@@ -9,8 +9,8 @@ from typing import Any
 
 from metalswarm.commands.proposals.draft import Draft
 from metalswarm.commands.proposals.servers import Server
-from metalswarm.settings.parse import read_intent
 from metalswarm.settings.problems import Problems
+from metalswarm.settings.reading.parse import read_intent
 from metalswarm.settings.spec import Fleet, HostSpec, Purpose
 
 __all__ = ["Program", "program_draft"]

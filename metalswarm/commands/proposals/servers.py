@@ -11,10 +11,10 @@ from metalswarm.cluster.preview import names_in_short, sentence
 from metalswarm.commands.status.last_update import resource_outputs
 from metalswarm.host.hardware import MEASURED
 from metalswarm.machine.records import Entry
-from metalswarm.settings.fields import size_of
-from metalswarm.settings.requirements import spell_size
+from metalswarm.settings.sections.requirements import spell_size
 from metalswarm.settings.spec import Fleet, HostSpec, ReadyFloors
 from metalswarm.settings.validate import natural
+from metalswarm.settings.values.fields import size_of
 
 __all__ = ["ANY", "Kind", "Server", "choose_joining", "choose_leaving", "describe_joining", "known_servers", "lacks"]
 

@@ -8,10 +8,10 @@ from dataclasses import dataclass, replace
 from metalswarm.commands.proposals.backups import volumes_on
 from metalswarm.commands.proposals.draft import Draft
 from metalswarm.commands.status.report import FleetStatus
-from metalswarm.compose.constraints import facts_of
-from metalswarm.settings.fencing import Fence
+from metalswarm.compose.syntax.constraints import facts_of
+from metalswarm.settings.sections.fencing import Fence
 from metalswarm.settings.spec import HostSpec
-from metalswarm.volumes.pinning import placement_edit
+from metalswarm.volumes.decisions.pinning import placement_edit
 from metalswarm.volumes.spec import Host
 
 

@@ -14,11 +14,11 @@ from metalswarm.cluster.quorum import majority, membership
 from metalswarm.commands.status.report import LAYERS, FleetStatus, HostStatus
 from metalswarm.commands.status.stacks import StackStatus
 from metalswarm.commands.status.timeline import longest_path, what_took_longest
+from metalswarm.logs.update_log import Operation
 from metalswarm.masking import masked
 from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec, Purpose
 from metalswarm.settings.validate import natural
-from metalswarm.update_log import Operation
-from metalswarm.volumes.status import VolumeStatus
+from metalswarm.volumes.inspecting.status import VolumeStatus
 
 __all__ = ["COLUMNS", "Health", "Page", "Tile", "page_of"]
 

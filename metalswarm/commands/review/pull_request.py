@@ -12,7 +12,7 @@ import httpx
 
 from metalswarm.commands.review.approval import LABEL, Label, Loss, comment_mark
 from metalswarm.errors import InputError, MetalError
-from metalswarm.logged_http import LoggedClient
+from metalswarm.logs.logged_http import LoggedClient
 from metalswarm.masking import masked
 
 __all__ = ["Comment", "Repository"]

@@ -9,8 +9,8 @@ from typing import Any
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.commands.review.report import Settings
 from metalswarm.settings.codec import plain_values
-from metalswarm.settings.requirements import spell_size
-from metalswarm.settings.seeds import split_number
+from metalswarm.settings.secrets.seeds import split_number
+from metalswarm.settings.sections.requirements import spell_size
 from metalswarm.settings.spec import Fleet
 
 __all__ = ["describe_quiet_settings"]

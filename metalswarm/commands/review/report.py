@@ -10,7 +10,7 @@ from typing import Any
 from metalswarm.actions import Action
 from metalswarm.masking import masked
 from metalswarm.settings.codec import decode, encode
-from metalswarm.settings.seeds import describe_number
+from metalswarm.settings.secrets.seeds import describe_number
 
 __all__ = ["Report", "Settings", "changed_settings"]
 

@@ -10,7 +10,7 @@ from metalswarm.cluster.verdict import Check
 from metalswarm.commands.status.stacks import Problem, StackStatus
 from metalswarm.features.status import FeatureStatus
 from metalswarm.pki.expiry import Expiry
-from metalswarm.volumes.status import VolumeStatus
+from metalswarm.volumes.inspecting.status import VolumeStatus
 
 LAYERS = ("power", "ready", "engine", "consul", "swarm", "manager")
 NOT_ASKED = Check("-", None)

@@ -11,7 +11,7 @@ from metalswarm.cluster.diff import BEGUN
 from metalswarm.compat.plan import stack_digests
 from metalswarm.deployment.record import stack_of
 from metalswarm.settings.codec import plain_values, unpack
-from metalswarm.settings.in_code import COMPONENT_TYPE
+from metalswarm.settings.reading.in_code import COMPONENT_TYPE
 from metalswarm.settings.spec import Fleet, HostFacts, HostSpec
 from metalswarm.settings.validate import natural
 

@@ -55,16 +55,16 @@ from metalswarm.pki.expiry import expiries_of
 from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec
 from metalswarm.stackengine.driver import RingNode
 from metalswarm.stackengine.ring import read_nodes
-from metalswarm.swarm.advice import SwarmServices, read_swarm
 from metalswarm.swarm.health.tasks import as_starting, describe_unlisted, find_ailing
 from metalswarm.swarm.managers import open_manager
 from metalswarm.swarm.plan import LocalState
 from metalswarm.swarm.redundancy.observe import count_replicas
-from metalswarm.swarm.services import group_tasks
 from metalswarm.swarm.state import Node, SwarmState, View
-from metalswarm.swarm.steady import read_clock
-from metalswarm.swarm.task_errors import TaskErrors
-from metalswarm.volumes.status import VolumeState, VolumeStatus, observe_volumes
+from metalswarm.swarm.supervision.advice import SwarmServices, read_swarm
+from metalswarm.swarm.supervision.services import group_tasks
+from metalswarm.swarm.supervision.steady import read_clock
+from metalswarm.swarm.tasks.task_errors import TaskErrors
+from metalswarm.volumes.inspecting.status import VolumeState, VolumeStatus, observe_volumes
 
 __all__ = ["observe_fleet"]
 

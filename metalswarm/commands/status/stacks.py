@@ -12,14 +12,14 @@ from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.scheduled_job import schedule_of
 from metalswarm.cluster.verdict import Check
 from metalswarm.commands.status.last_update import DeployedService
-from metalswarm.compose.names import WORKLOADS
+from metalswarm.compose.syntax.names import WORKLOADS
 from metalswarm.deployment.stopped import retry_command
-from metalswarm.swarm.advice import SwarmServices, advise, missing_hosts
-from metalswarm.swarm.placement import Task, cause_of
-from metalswarm.swarm.restarts import count_restarts, find_crash_loop, last_return
-from metalswarm.swarm.service_state import Phase, ServiceState, changed_at, examine_service, is_job
-from metalswarm.swarm.shortage import Shortage, find_shortage
 from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
+from metalswarm.swarm.supervision.advice import SwarmServices, advise, missing_hosts
+from metalswarm.swarm.supervision.shortage import Shortage, find_shortage
+from metalswarm.swarm.tasks.placement import Task, cause_of
+from metalswarm.swarm.tasks.restarts import count_restarts, find_crash_loop, last_return
+from metalswarm.swarm.tasks.service_state import Phase, ServiceState, changed_at, examine_service, is_job
 
 __all__ = ["Problem", "ServiceStatus", "StackStatus", "SwarmServices", "compare_stacks"]
 

@@ -10,9 +10,9 @@ from statistics import median
 from typing import Any
 
 from metalswarm.cluster.fleet_plan import is_dropped, resources_above
+from metalswarm.logs.update_log import Operation
 from metalswarm.settings.spec import Fleet
 from metalswarm.settings.validate import natural
-from metalswarm.update_log import Operation
 
 __all__ = ["HostProgress", "Phase", "follow_hosts", "longest_path", "needs_of", "usual_seconds", "what_took_longest"]
 

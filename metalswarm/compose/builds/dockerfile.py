@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from metalswarm.compose.variables import substitute
+from metalswarm.compose.syntax.variables import substitute
 
 _CONTINUATION = re.compile(r"\\[ \t]*\n(?:[ \t]*(?:#.*)?\n)*")
 _INSTRUCTION = re.compile(rf"[\s\ufeff]*(?:#.*|((?:{_CONTINUATION.pattern}|.)*))")

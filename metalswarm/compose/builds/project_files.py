@@ -9,8 +9,8 @@ from typing import Any
 
 from metalswarm.compose.output_cache import cache_directory
 from metalswarm.settings.problems import Problems
+from metalswarm.settings.reading.yaml_files import StackLoader, read_yaml
 from metalswarm.settings.spec import Fleet
-from metalswarm.settings.yaml_files import StackLoader, read_yaml
 
 _OF_PULUMI = ("Pulumi.yaml", "Pulumi.yml", "plugin/pulumi-resource-pulumi-python")
 

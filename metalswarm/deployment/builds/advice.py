@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from metalswarm.docker.image import full_name
-from metalswarm.swarm.advice import needs_login
+from metalswarm.swarm.supervision.advice import needs_login
 
 _AGAIN = "and run `pulumi up` again"
 _BUILDX = "install Docker's plugin buildx on this machine"

@@ -12,13 +12,13 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from metalswarm.compose.builds.spec import Build, Recipe
-from metalswarm.compose.names import BUILT_LABEL
+from metalswarm.compose.syntax.names import BUILT_LABEL
 from metalswarm.deployment.command import client_settings
 from metalswarm.errors import MetalError
+from metalswarm.local.workstation import docker_temporary
 from metalswarm.ssh.session import Ssh
-from metalswarm.swarm.task_errors import plain_lines
+from metalswarm.swarm.tasks.task_errors import plain_lines
 from metalswarm.wait import Deadline, Pending, wait_until
-from metalswarm.workstation import docker_temporary
 
 _SOCKET = "/var/run/docker.sock"
 _ENGINE_VARIABLES = ("DOCKER_CONTEXT", "DOCKER_TLS", "DOCKER_TLS_VERIFY", "DOCKER_CERT_PATH")

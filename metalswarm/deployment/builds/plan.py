@@ -6,12 +6,12 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from metalswarm.compose.builds.spec import TAG_DIGITS
-from metalswarm.compose.constraints import read_constraint
-from metalswarm.compose.names import BUILT_LABEL, FOR_HOSTS
-from metalswarm.compose.volumes import with_volumes
+from metalswarm.compose.services.volumes import with_volumes
+from metalswarm.compose.syntax.constraints import read_constraint
+from metalswarm.compose.syntax.names import BUILT_LABEL, FOR_HOSTS
 from metalswarm.deployment.images import IMAGE_LABEL
 from metalswarm.deployment.objects import Entry, labels_of
-from metalswarm.swarm.placement import NodeCandidate
+from metalswarm.swarm.tasks.placement import NodeCandidate
 
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64", "armv7l": "arm", "i686": "386"}
 _BUILT = re.compile(rf"(.+):[0-9a-f]{{{TAG_DIGITS}}}")

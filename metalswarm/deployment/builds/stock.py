@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from metalswarm.compose.names import BUILT_LABEL
+from metalswarm.compose.syntax.names import BUILT_LABEL
 from metalswarm.consul.connect import reachable_hosts
 from metalswarm.context import Context
 from metalswarm.deployment.builds.plan import delivered_image, hosts_by_architecture, surplus_images, used_images
 from metalswarm.deployment.objects import Entry, labels_of, name_of
 from metalswarm.docker.api import DockerApi
 from metalswarm.ssh.session import Ssh
-from metalswarm.swarm.images import on_engines
-from metalswarm.swarm.listing import read_candidates, service_of
-from metalswarm.swarm.placement import NodeCandidate
+from metalswarm.swarm.image_supply.images import on_engines
 from metalswarm.swarm.record import open_record
-from metalswarm.swarm.services import any_manager
+from metalswarm.swarm.supervision.services import any_manager
+from metalswarm.swarm.tasks.listing import read_candidates, service_of
+from metalswarm.swarm.tasks.placement import NodeCandidate
 
 _KEPT = 10
 _IMAGE = ("docker", "-H", "unix:///var/run/docker.sock", "image")

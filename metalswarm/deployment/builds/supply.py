@@ -7,9 +7,9 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, field
 
 from metalswarm.compose.builds.spec import Build
-from metalswarm.compose.names import BUILT_LABEL
 from metalswarm.compose.prepare import Prepared
 from metalswarm.compose.source import Source
+from metalswarm.compose.syntax.names import BUILT_LABEL
 from metalswarm.context import Context
 from metalswarm.deployment.builds.advice import build_advice
 from metalswarm.deployment.builds.builder import Builder, DockerFailed
@@ -24,10 +24,10 @@ from metalswarm.docker.registry import registry_login
 from metalswarm.errors import Cancelled, MetalError, PlanRefused
 from metalswarm.locks import cluster_lock
 from metalswarm.masking import masked_output
-from metalswarm.swarm.advice import pull_advice
-from metalswarm.swarm.images import connect, on_engines
+from metalswarm.swarm.image_supply.images import connect, on_engines
 from metalswarm.swarm.record import open_record
-from metalswarm.swarm.services import any_manager
+from metalswarm.swarm.supervision.advice import pull_advice
+from metalswarm.swarm.supervision.services import any_manager
 from metalswarm.wait import Pending, wait_until
 
 _OTHER_PLATFORM = ("no matching manifest", "no match for platform", "the specified platform")

@@ -7,11 +7,11 @@ from difflib import get_close_matches
 from typing import Any
 
 from metalswarm.compose.checked import CheckedCluster, CheckedStack
-from metalswarm.compose.objects import object_name
-from metalswarm.compose.volumes import consumers_in, is_pin, mounts_in
+from metalswarm.compose.services.volumes import consumers_in, is_pin, mounts_in
+from metalswarm.compose.syntax.objects import object_name
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import ClusterSpec
-from metalswarm.volumes.coverage import Gap, find_gaps
+from metalswarm.volumes.decisions.coverage import Gap, find_gaps
 
 _TYPO = 0.85
 

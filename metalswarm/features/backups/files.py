@@ -6,17 +6,17 @@ import shlex
 from collections.abc import Mapping
 from urllib.parse import quote, urlsplit
 
-from metalswarm.compose.volumes import NO_DATA
+from metalswarm.compose.services.volumes import NO_DATA
 from metalswarm.features.backups.keys import keeper_certificate, keeper_login, keeper_password, repository_password
 from metalswarm.features.backups.login import Login
 from metalswarm.features.backups.scripts import REVISION, SCRIPTS, UNITS
 from metalswarm.host.packages import PROXY
 from metalswarm.host.service import UNIT_FOLDER
 from metalswarm.settings.access import with_port
-from metalswarm.settings.volume_backups import BackupRole, VolumeBackups
+from metalswarm.settings.sections.volume_backups import BackupRole, VolumeBackups
 from metalswarm.ssh.session import File
-from metalswarm.volumes.backup_paths import FOLDER
-from metalswarm.volumes.snapshots import owner_of
+from metalswarm.volumes.backups.backup_paths import FOLDER
+from metalswarm.volumes.decisions.snapshots import owner_of
 
 
 def render_files(

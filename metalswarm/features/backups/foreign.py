@@ -6,9 +6,9 @@ from urllib.parse import urlsplit
 
 from metalswarm.advice import on_host
 from metalswarm.errors import HostError, HostFault
+from metalswarm.settings.sections.volume_backups import BackupRole
 from metalswarm.settings.spec import Fleet
-from metalswarm.settings.volume_backups import BackupRole
-from metalswarm.volumes.backup_paths import REPOSITORY
+from metalswarm.volumes.backups.backup_paths import REPOSITORY
 
 
 def foreign_repository(fleet: Fleet, role: BackupRole, host: str) -> HostError:

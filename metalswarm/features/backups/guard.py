@@ -12,7 +12,7 @@ from metalswarm.features.backups.roles import is_in_service
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.access import Access
 from metalswarm.settings.spec import Fleet
-from metalswarm.volumes.copies import off_limits
+from metalswarm.volumes.stock.copies import off_limits
 
 
 def guard_update(ctx: Context, old: Fleet, erased: Collection[str]) -> None:

@@ -22,15 +22,15 @@ from metalswarm.host.script import HostScript
 from metalswarm.locks import cluster_lock
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.access import Access
+from metalswarm.settings.sections.volume_backups import BackupRole
 from metalswarm.settings.spec import ClusterSpec, Fleet
-from metalswarm.settings.volume_backups import BackupRole
 from metalswarm.ssh.session import File, Ssh
 from metalswarm.swarm.managers import ReachableManagers
-from metalswarm.volumes.backup_paths import FOLDER, REPOSITORY, STATE
-from metalswarm.volumes.copies import off_limits
-from metalswarm.volumes.observe import read_bindings
-from metalswarm.volumes.repositories import BACKUP, list_repositories, run_job
-from metalswarm.volumes.snapshots import Catalog, Snapshot, read_snapshots
+from metalswarm.volumes.backups.backup_paths import FOLDER, REPOSITORY, STATE
+from metalswarm.volumes.backups.repositories import BACKUP, list_repositories, run_job
+from metalswarm.volumes.decisions.snapshots import Catalog, Snapshot, read_snapshots
+from metalswarm.volumes.records.observe import read_bindings
+from metalswarm.volumes.stock.copies import off_limits
 
 CONFIG = f"{REPOSITORY}/config"
 """Every restic repository has this file."""

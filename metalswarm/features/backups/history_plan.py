@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
 
-from metalswarm.settings.limits import Limits
-from metalswarm.settings.volume_backups import VolumeBackups
-from metalswarm.volumes.snapshots import Catalog, Snapshot
+from metalswarm.settings.sections.limits import Limits
+from metalswarm.settings.sections.volume_backups import VolumeBackups
+from metalswarm.volumes.decisions.snapshots import Catalog, Snapshot
 
 _DAY = 86400
 _ALL_ARE_KEPT = 2 * _DAY

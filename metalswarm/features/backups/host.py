@@ -25,11 +25,11 @@ from metalswarm.features.contract import OnHost
 from metalswarm.host.script import HostScript
 from metalswarm.locks import cluster_lock
 from metalswarm.settings.access import Access
+from metalswarm.settings.sections.volume_backups import BackupRole
 from metalswarm.settings.spec import DATA_ROOT, Fleet
-from metalswarm.settings.volume_backups import BackupRole
 from metalswarm.ssh.session import File
-from metalswarm.volumes.backup_paths import FOLDER, SCRIPT
-from metalswarm.volumes.repositories import BACKUP, read_log
+from metalswarm.volumes.backups.backup_paths import FOLDER, SCRIPT
+from metalswarm.volumes.backups.repositories import BACKUP, read_log
 
 _UNVERIFIED = f"{FOLDER}/unverified"
 _FOREIGN = "the repository has another password"

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from difflib import get_close_matches
 
 from metalswarm.errors import SettingsError
-from metalswarm.settings.credentials import Credentials, correction
+from metalswarm.settings.secrets.credentials import Credentials, correction
 from metalswarm.settings.spec import Fleet
 
 _PEM = re.compile(r"-----BEGIN ([A-Z ]+)-----.*?-----END \1-----", re.DOTALL)

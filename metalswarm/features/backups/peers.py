@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from metalswarm.context import Context
 from metalswarm.settings.access import Access
 from metalswarm.ssh.session import Ssh
-from metalswarm.volumes.copies import off_limits
+from metalswarm.volumes.stock.copies import off_limits
 
 _CONNECT_SECONDS = 8.0
 

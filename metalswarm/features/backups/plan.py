@@ -9,8 +9,8 @@ from metalswarm.cluster.verdict import Difference
 from metalswarm.features.backups.history_plan import consent_to_drop
 from metalswarm.features.backups.scripts import REVISION
 from metalswarm.features.contract import Feature, Plan
+from metalswarm.settings.sections.volume_backups import BackupRole
 from metalswarm.settings.spec import Fleet
-from metalswarm.settings.volume_backups import BackupRole
 
 
 class Backups(Feature[BackupRole, Sequence[Difference]]):

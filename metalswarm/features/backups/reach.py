@@ -11,10 +11,10 @@ from metalswarm.features.backups.peers import connect_briefly, lasting_hosts
 from metalswarm.features.backups.plan import FEATURE
 from metalswarm.features.backups.staging import files_of
 from metalswarm.parallel import in_parallel
-from metalswarm.settings.volume_backups import BackupRole
+from metalswarm.settings.sections.volume_backups import BackupRole
 from metalswarm.ssh.session import Ssh
-from metalswarm.volumes.backup_paths import FOLDER
-from metalswarm.volumes.repositories import BACKUP
+from metalswarm.volumes.backups.backup_paths import FOLDER
+from metalswarm.volumes.backups.repositories import BACKUP
 
 _PROBE_SECONDS = 90
 

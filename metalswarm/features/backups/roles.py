@@ -9,8 +9,8 @@ from metalswarm.features.firewall.spec import FirewallSpec
 from metalswarm.settings.access import is_loopback
 from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.problems import Problems
+from metalswarm.settings.sections.volume_backups import BackupRole, VolumeBackups
 from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec, PowerState, Purpose
-from metalswarm.settings.volume_backups import BackupRole, VolumeBackups
 
 _TAKEN = (22, 2376, 2377, 7946, 8300, 8301, 8501)
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from metalswarm.host.script import HostScript, revision_of
-from metalswarm.volumes.backup_paths import SCRIPT
+from metalswarm.volumes.backups.backup_paths import SCRIPT
 
 _NAMES = ("backup.sh", "save.sh", "pins.sh", "repository.sh", "retention.sh", "history.sh")
 SCRIPTS = {name: HostScript.load(__package__, name).text for name in _NAMES}

@@ -13,10 +13,10 @@ from metalswarm.features.backups.files import render_files
 from metalswarm.features.backups.keys import repository_password
 from metalswarm.features.backups.login import read_login
 from metalswarm.host.script import HostScript
-from metalswarm.settings.volume_backups import BackupRole
+from metalswarm.settings.sections.volume_backups import BackupRole
 from metalswarm.ssh.session import File, Ssh
-from metalswarm.volumes.backup_paths import FOLDER
-from metalswarm.volumes.repositories import BACKUP
+from metalswarm.volumes.backups.backup_paths import FOLDER
+from metalswarm.volumes.backups.repositories import BACKUP
 from metalswarm.wait import LOOK_SECONDS
 
 

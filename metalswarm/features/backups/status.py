@@ -14,14 +14,14 @@ from metalswarm.features.status import ClusterView, FeatureStatus
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.spec import ClusterSpec
 from metalswarm.swarm.managers import ReachableManagers
-from metalswarm.volumes.copies import off_limits
-from metalswarm.volumes.coverage import Gap, needs_backup
-from metalswarm.volumes.gaps import observe_gaps
-from metalswarm.volumes.observe import observe as observe_swarm
-from metalswarm.volumes.repositories import Attempt, read_attempts, read_catalog
-from metalswarm.volumes.repository_faults import cure_at_url
-from metalswarm.volumes.snapshots import Catalog, Snapshot
-from metalswarm.volumes.status import BackupStatus, VolumeStatus
+from metalswarm.volumes.backups.repositories import Attempt, read_attempts, read_catalog
+from metalswarm.volumes.backups.repository_faults import cure_at_url
+from metalswarm.volumes.decisions.coverage import Gap, needs_backup
+from metalswarm.volumes.decisions.snapshots import Catalog, Snapshot
+from metalswarm.volumes.inspecting.gaps import observe_gaps
+from metalswarm.volumes.inspecting.status import BackupStatus, VolumeStatus
+from metalswarm.volumes.records.observe import observe as observe_swarm
+from metalswarm.volumes.stock.copies import off_limits
 
 _GRACE_SECONDS = 600
 _LOCK_WAIT = "waiting for the repository"

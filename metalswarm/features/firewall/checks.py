@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 
 from metalswarm.compose.checked import CheckedCluster, CheckedService
-from metalswarm.compose.names import WARNING
+from metalswarm.compose.syntax.names import WARNING
 from metalswarm.features.firewall.published import Published, firewalls_of, name_hosts
 from metalswarm.features.firewall.spec import covers
 from metalswarm.settings.spec import Fleet

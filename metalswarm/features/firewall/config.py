@@ -9,8 +9,8 @@ from typing import Annotated, Any, Self
 from pydantic import Field, model_validator
 
 from metalswarm.features.firewall.spec import CLUSTER_PORTS, GROUPS, covers, derive
-from metalswarm.settings.inventory_model import Model
-from metalswarm.settings.rules import Rules, problem
+from metalswarm.settings.models.inventory_model import Model
+from metalswarm.settings.values.rules import Rules, problem
 
 __all__ = ["LEVELS", "Config", "derive"]
 

@@ -11,7 +11,7 @@ from metalswarm.features.firewall.files import SCRIPT
 from metalswarm.features.firewall.spec import NAME, cluster_addresses, within
 from metalswarm.features.members import MemberLists
 from metalswarm.host.firewall import observe_filter
-from metalswarm.settings.layout import addresses_of
+from metalswarm.settings.sections.layout import addresses_of
 from metalswarm.ssh.session import Ssh
 
 

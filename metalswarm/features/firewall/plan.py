@@ -10,7 +10,7 @@ from dataclasses import replace
 from metalswarm.actions import Line
 from metalswarm.advice import on_host
 from metalswarm.cluster.verdict import Difference
-from metalswarm.compose.changes import StacksUpdate
+from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.features.contract import Feature, Plan
 from metalswarm.features.firewall.files import FILES_DIGEST, Installed, Survey
 from metalswarm.features.firewall.published import describe_ports, firewalls_of

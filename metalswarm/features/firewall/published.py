@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from itertools import groupby
 
 from metalswarm.cluster.preview import names_in_short
-from metalswarm.compose.changes import Plans
-from metalswarm.compose.constraints import facts_of, read_constraint
+from metalswarm.compose.previews.changes import Plans
+from metalswarm.compose.syntax.constraints import facts_of, read_constraint
 from metalswarm.features.firewall.spec import NAME, FirewallSpec
 from metalswarm.settings.codec import decode
 from metalswarm.settings.spec import Fleet

@@ -8,8 +8,8 @@ from dataclasses import dataclass, field
 from ipaddress import ip_address, ip_network
 from typing import Any
 
-from metalswarm.settings.installation import LOOPBACK
-from metalswarm.settings.layout import addresses_of
+from metalswarm.settings.sections.installation import LOOPBACK
+from metalswarm.settings.sections.layout import addresses_of
 from metalswarm.settings.spec import Fleet
 
 NAME = "firewall"
@@ -99,7 +99,10 @@ def digest(addresses: Iterable[str]) -> str:
 
 def derive(fleet: Fleet, hosts: Iterable[str]) -> dict[str, dict[str, Any]]:
     """Return the fields of each host's spec that follow from other keys."""
-    from metalswarm.settings.feature_ports import VRRP, feature_ports  # it loads the `config.py` that imports this
+    from metalswarm.settings.models.feature_ports import (  # it loads the `config.py` that imports this
+        VRRP,
+        feature_ports,
+    )
 
     hosts = list(hosts)
     # The hosts of a pool have the same features, and each answer lists a whole cluster.

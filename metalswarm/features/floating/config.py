@@ -10,10 +10,10 @@ from typing import Annotated, Any
 from pydantic import Field
 
 from metalswarm.features.floating.spec import NAME, is_usable
-from metalswarm.settings.inventory_model import Model
-from metalswarm.settings.layout import addresses_of
-from metalswarm.settings.rules import Rules, problem
+from metalswarm.settings.models.inventory_model import Model
+from metalswarm.settings.sections.layout import addresses_of
 from metalswarm.settings.spec import EngineRule, Fleet, HostSpec
+from metalswarm.settings.values.rules import Rules, problem
 
 _HTTPS_PORT = 443
 

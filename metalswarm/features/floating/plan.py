@@ -8,7 +8,7 @@ from functools import partial
 
 from metalswarm.actions import Line
 from metalswarm.cluster.verdict import Difference
-from metalswarm.compose.changes import StacksUpdate
+from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.features.contract import Feature, Plan
 from metalswarm.features.floating.answers import Candidate, Survey
 from metalswarm.features.floating.files import SCRIPT, UNITS, digest

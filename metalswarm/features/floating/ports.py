@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from metalswarm.features.floating.spec import NAME, candidates
-from metalswarm.settings.feature_ports import VRRP, FeaturePort
+from metalswarm.settings.models.feature_ports import VRRP, FeaturePort
 from metalswarm.settings.spec import Fleet
 
 

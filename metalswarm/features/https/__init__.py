@@ -1,1 +1,1 @@
-"""Certificates for the HTTPS proxies on the managers. `metalswarm.compose.proxy` has the proxies themselves."""
+"""Certificates for the HTTPS proxies on the managers. `compose/generated/proxy.py` has the proxies themselves."""

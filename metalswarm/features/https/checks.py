@@ -7,8 +7,7 @@ from collections.abc import Iterator, Sequence
 from itertools import permutations
 
 from metalswarm.compose.checked import CheckedCluster, CheckedService
-from metalswarm.compose.objects import object_name, used_networks
-from metalswarm.compose.routes import (
+from metalswarm.compose.services.routes import (
     CERTIFICATES,
     DOMAIN,
     NETWORK,
@@ -19,15 +18,16 @@ from metalswarm.compose.routes import (
     service_labels,
     split_list,
 )
-from metalswarm.compose.schedules import is_scheduled
-from metalswarm.compose.traefik_labels import is_definition
+from metalswarm.compose.services.schedules import is_scheduled
+from metalswarm.compose.services.traefik_labels import is_definition
+from metalswarm.compose.syntax.objects import object_name, used_networks
 from metalswarm.features.firewall.published import firewalls_of
 from metalswarm.features.https.collisions import check_collisions
 from metalswarm.features.https.program.routes import is_enabled
 from metalswarm.features.https.program.settings import CHALLENGE_PORT, is_in_zones
 from metalswarm.features.https.proxy_checks import check_proxy
 from metalswarm.features.https.router_checks import certificates_of, check_routers
-from metalswarm.settings.https import LETS_ENCRYPT, HttpsSpec
+from metalswarm.settings.sections.https import LETS_ENCRYPT, HttpsSpec
 
 _LABELS = ("deploy", "labels")
 _ENABLE = "traefik.enable"

@@ -19,7 +19,7 @@ from metalswarm.host.download import CannotRun
 from metalswarm.host.download_tools import ensure_download_tools
 from metalswarm.host.package_managers import packages_of
 from metalswarm.host.script import revision_of
-from metalswarm.settings.credentials import correction
+from metalswarm.settings.secrets.credentials import correction
 from metalswarm.ssh.session import File, Ssh
 
 RELEASE = {

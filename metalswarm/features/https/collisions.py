@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from itertools import combinations
 
 from metalswarm.compose.checked import CheckedService
-from metalswarm.compose.names import WARNING
-from metalswarm.compose.traefik_labels import Definition, has_only_hosts, hosts_in
+from metalswarm.compose.services.traefik_labels import Definition, has_only_hosts, hosts_in
+from metalswarm.compose.syntax.names import WARNING
 from metalswarm.features.https.router_checks import defined_by
 
 

@@ -9,7 +9,7 @@ from metalswarm.compose.digest import digest_with
 from metalswarm.errors import SettingsError
 from metalswarm.features.https.spec import HttpsRole
 from metalswarm.settings.codec import encode
-from metalswarm.settings.credentials import Credentials, correction
+from metalswarm.settings.secrets.credentials import Credentials, correction
 
 _VARIABLE = re.compile(r"""(?:export\s+)?([A-Z][A-Z0-9_]*)=(["']|(?!["']))([^\0]+?)\2(?:\s+#.*)?""")
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 
-from metalswarm.compose.names import PROXY_DIRECTORY
+from metalswarm.compose.syntax.names import PROXY_DIRECTORY
 from metalswarm.features.timers.files import ENGINE_MODULES, program_files
 from metalswarm.host.script import HostScript
 

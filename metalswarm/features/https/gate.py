@@ -10,7 +10,7 @@ from threading import Event
 
 from metalswarm.advice import Problem
 from metalswarm.compose.deployment import Deployment
-from metalswarm.compose.routes import is_routed, service_labels
+from metalswarm.compose.services.routes import is_routed, service_labels
 from metalswarm.context import Context
 from metalswarm.deployment.deploy import read_stacks
 from metalswarm.deployment.manager import deploy_stack

@@ -6,7 +6,7 @@ import json
 from collections.abc import Collection
 from dataclasses import asdict, dataclass, field
 
-from metalswarm.compose.names import HTTPS, PROXY_DIRECTORY
+from metalswarm.compose.syntax.names import HTTPS, PROXY_DIRECTORY
 from metalswarm.consul import spec as consul
 from metalswarm.context import Context
 from metalswarm.errors import HostError
@@ -23,8 +23,8 @@ from metalswarm.host.script import HostScript
 from metalswarm.host.service import UNIT_FOLDER, ensure_active, ensure_units, observe_units, remove_unit
 from metalswarm.parallel import in_parallel
 from metalswarm.pki.secrets import derive
-from metalswarm.settings.credentials import Credentials
-from metalswarm.settings.https import HttpsSpec
+from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.settings.sections.https import HttpsSpec
 from metalswarm.settings.spec import Fleet
 from metalswarm.ssh.session import File
 from metalswarm.wait import Deadline

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from metalswarm.features.https.program.settings import CHALLENGE_PORT
-from metalswarm.settings.feature_ports import FeaturePort
+from metalswarm.settings.models.feature_ports import FeaturePort
 from metalswarm.settings.spec import Fleet
 
 

@@ -12,7 +12,7 @@ from metalswarm.features.https.containers import Container
 from metalswarm.features.https.managers import connect, usable_managers
 from metalswarm.features.https.program.routes import PROXY_SERVICE, is_serving, proxy_address
 from metalswarm.host.script import HostScript
-from metalswarm.swarm.services import any_manager
+from metalswarm.swarm.supervision.services import any_manager
 
 _CONNECT = HostScript.load(__package__, "connect.sh")
 _LISTENERS = HostScript.load(__package__, "listeners.sh")

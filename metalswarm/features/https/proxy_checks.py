@@ -8,12 +8,12 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
 from metalswarm.compose.checked import CheckedCluster, CheckedService
-from metalswarm.compose.names import HTTPS, WARNING
-from metalswarm.compose.proxy import published_ports, traefik_version
+from metalswarm.compose.generated.proxy import published_ports, traefik_version
+from metalswarm.compose.syntax.names import HTTPS, WARNING
 from metalswarm.features.https.program.plan import is_refused_by
 from metalswarm.features.https.router_checks import certificates_of, defined_by
-from metalswarm.settings.https import HttpsSpec
-from metalswarm.settings.networks import bridges
+from metalswarm.settings.checking.networks import bridges
+from metalswarm.settings.sections.https import HttpsSpec
 
 # Source: Boulder, policy/pa.go.
 _REFUSED_MAIL_DOMAINS = ("example.com", "example.net", "example.org")

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import asdict
 from functools import partial
 
-from metalswarm.compose.own_certificates import KeyPair, read_own_certificates
+from metalswarm.compose.generated.own_certificates import KeyPair, read_own_certificates
 from metalswarm.context import Context
 from metalswarm.errors import HostError, MetalError
 from metalswarm.features.https.files import COMMAND, HOME, SETTINGS

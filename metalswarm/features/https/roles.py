@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from metalswarm.compose.names import HTTPS
+from metalswarm.compose.syntax.names import HTTPS
 from metalswarm.features.https.spec import NAME, HttpsRole
 from metalswarm.settings.codec import encode
 from metalswarm.settings.problems import Problems

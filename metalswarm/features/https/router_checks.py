@@ -9,11 +9,11 @@ import re
 from collections.abc import Collection, Iterator, Sequence
 
 from metalswarm.compose.checked import CheckedService
-from metalswarm.compose.names import WARNING
-from metalswarm.compose.routes import CERTIFICATES, is_domain, service_labels, split_list
-from metalswarm.compose.traefik_labels import Definition, definitions_in, hosts_in, without_values
+from metalswarm.compose.services.routes import CERTIFICATES, is_domain, service_labels, split_list
+from metalswarm.compose.services.traefik_labels import Definition, definitions_in, hosts_in, without_values
+from metalswarm.compose.syntax.names import WARNING
 from metalswarm.features.https.program.plan import wildcard_for
-from metalswarm.settings.https import HttpsSpec
+from metalswarm.settings.sections.https import HttpsSpec
 
 _SEVERAL_VALUES = re.compile(r"\b(Host|HostRegexp|HostSNI|Path|PathPrefix|Method|ClientIP)\s*\(\s*``\s*,\s*``", re.I)
 _RENAMED = {"headers": "Header", "headersregexp": "HeaderRegexp", "hostheader": "Host"}

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from metalswarm.settings.artifact import Artifact
-from metalswarm.settings.https import DnsChallenge
+from metalswarm.settings.sections.artifact import Artifact
+from metalswarm.settings.sections.https import DnsChallenge
 
 NAME = "https"
 

@@ -22,8 +22,8 @@ from metalswarm.features.https.program.routes import RouteReport, declared_ports
 from metalswarm.features.https.status import route_problem
 from metalswarm.features.https.trial_service import is_same_version, with_one_task, with_routes
 from metalswarm.masking import masked_output
-from metalswarm.swarm.listing import read_candidates, task_of
-from metalswarm.swarm.task_errors import TaskErrors
+from metalswarm.swarm.tasks.listing import read_candidates, task_of
+from metalswarm.swarm.tasks.task_errors import TaskErrors
 from metalswarm.wait import Pending, wait_until
 
 _INTERVAL = 0.5

@@ -9,7 +9,7 @@ from metalswarm.features.network.plan import FILE, Seen
 from metalswarm.features.network.trial import NetworkChange, change_network, prepare_network
 from metalswarm.host.facts import observe_facts
 from metalswarm.host.network_plan import configured_cards
-from metalswarm.settings.layout import NetworkSpec
+from metalswarm.settings.sections.layout import NetworkSpec
 
 
 class Host(OnHost[NetworkSpec, Seen]):

@@ -14,7 +14,7 @@ from metalswarm.features.contract import Feature, Plan
 from metalswarm.host.hardware import Nic
 from metalswarm.host.network_plan import configured_cards, is_same, kept_cards, network_document
 from metalswarm.settings.codec import decode
-from metalswarm.settings.layout import NetworkSpec
+from metalswarm.settings.sections.layout import NetworkSpec
 from metalswarm.settings.spec import Fleet
 
 FILE = "/etc/netplan/50-cloud-init.yaml"

@@ -29,7 +29,7 @@ from metalswarm.host.network_plan import (
 )
 from metalswarm.script_files import read_script
 from metalswarm.settings.access import Access
-from metalswarm.settings.layout import BOND, TAGGED, NetworkSpec
+from metalswarm.settings.sections.layout import BOND, TAGGED, NetworkSpec
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Pending, wait_until
 

@@ -8,9 +8,9 @@ from pydantic import Field, GetJsonSchemaHandler
 from pydantic.json_schema import JsonSchemaValue
 from pydantic_core import CoreSchema
 
-from metalswarm.settings.fields import Profile
-from metalswarm.settings.inventory_model import Model
-from metalswarm.settings.rules import Rules, problem
+from metalswarm.settings.models.inventory_model import Model
+from metalswarm.settings.values.fields import Profile
+from metalswarm.settings.values.rules import Rules, problem
 
 
 class NotifyModel(Model):

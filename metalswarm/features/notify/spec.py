@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from urllib.parse import urlsplit
 
 from metalswarm.errors import SettingsError
-from metalswarm.settings.credentials import Credentials, correction
+from metalswarm.settings.secrets.credentials import Credentials, correction
 
 NAME = "notify"
 

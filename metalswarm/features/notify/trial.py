@@ -13,9 +13,9 @@ from metalswarm.features.notify.spec import NotifySpec, read_urls
 from metalswarm.features.notify.tick import SETTINGS
 from metalswarm.host.packages import PROXY
 from metalswarm.host.script import HostScript
-from metalswarm.settings.credentials import correction
+from metalswarm.settings.secrets.credentials import correction
 from metalswarm.ssh.session import Ssh
-from metalswarm.volumes.copies import connect, off_limits
+from metalswarm.volumes.stock.copies import connect, off_limits
 
 ACCEPTED = "/var/lib/metalswarm-notify/accepted"
 """Has the digest of the last URL that has accepted a test message from this host."""

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from metalswarm.features.firewall.spec import CLUSTER_PORTS
 from metalswarm.features.private_network.spec import TunnelSpec
 from metalswarm.host.script import HostScript
-from metalswarm.settings.private_network import INTERFACE
+from metalswarm.settings.sections.private_network import INTERFACE
 
 SCRIPT = HostScript.load(__package__, "private_network.sh")
 RULES = "/etc/metalswarm-private-network/rules.nft"

@@ -15,7 +15,7 @@ from metalswarm.features.private_network.plan import FEATURE
 from metalswarm.features.private_network.spec import NAME, Peer, TunnelSpec, peers_of
 from metalswarm.features.private_network.wireguard import render_interface, render_peers
 from metalswarm.parallel import in_parallel
-from metalswarm.settings.seeds import rotation_number, seed_of
+from metalswarm.settings.secrets.seeds import rotation_number, seed_of
 from metalswarm.settings.spec import Fleet
 from metalswarm.ssh.session import Ssh
 

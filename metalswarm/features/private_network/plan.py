@@ -13,8 +13,8 @@ from metalswarm.features.contract import Feature, Plan
 from metalswarm.features.private_network.files import TABLE, UNITS, Survey
 from metalswarm.features.private_network.spec import NAME, TunnelSpec
 from metalswarm.host.script import revision_of
-from metalswarm.settings.networks import parse_address
-from metalswarm.settings.private_network import INTERFACE
+from metalswarm.settings.checking.networks import parse_address
+from metalswarm.settings.sections.private_network import INTERFACE
 from metalswarm.settings.spec import Fleet, HostSpec, OnLeave, Purpose
 
 _SUBJECT = "private network"

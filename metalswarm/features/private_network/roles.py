@@ -8,10 +8,10 @@ from ipaddress import IPv4Network, ip_address, ip_interface, ip_network
 
 from metalswarm.features.firewall.spec import CLUSTER_PORTS
 from metalswarm.features.private_network.spec import NAME, TunnelSpec, digest, peers_of
+from metalswarm.settings.checking.networks import bridges
 from metalswarm.settings.codec import encode
-from metalswarm.settings.networks import bridges
-from metalswarm.settings.private_network import PrivateNetwork
 from metalswarm.settings.problems import REMOVE, Problems
+from metalswarm.settings.sections.private_network import PrivateNetwork
 from metalswarm.settings.spec import ClusterSpec, Fleet, SwarmSpec
 
 # Docker's default pool is all of 10.0.0.0/8, which it uses from the start.

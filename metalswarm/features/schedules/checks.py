@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from metalswarm.cluster.cron import Cron
 from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL, TIMEOUT_LABEL, seconds_in
 from metalswarm.compose.checked import CheckedCluster, CheckedService
-from metalswarm.compose.schedules import AWAITED_JOB, is_scheduled
+from metalswarm.compose.services.schedules import AWAITED_JOB, is_scheduled
 
 _PATH = ("deploy", "labels", SCHEDULE_LABEL)
 _FORMS = 'a cron expression like "0 3 * * *", "@hourly" or "CRON_TZ=Europe/Berlin 30 6 * * mon-fri"'

@@ -15,8 +15,8 @@ from metalswarm.features.timers.host import check_timers, read_timer
 from metalswarm.features.timers.plan import TimerState
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.managers import open_manager
-from metalswarm.swarm.scheduled import read_jobs
-from metalswarm.swarm.steady import read_clock
+from metalswarm.swarm.supervision.scheduled import read_jobs
+from metalswarm.swarm.supervision.steady import read_clock
 
 
 @dataclass(frozen=True)

@@ -7,8 +7,8 @@ from typing import Annotated
 from pydantic import AfterValidator, Field
 
 from metalswarm.features.ssh_keys.plan import bare_key, by_id
-from metalswarm.settings.fields import Name
-from metalswarm.settings.rules import problem
+from metalswarm.settings.values.fields import Name
+from metalswarm.settings.values.rules import problem
 
 
 def _public_key(text: str) -> str:

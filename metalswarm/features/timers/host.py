@@ -16,7 +16,7 @@ from metalswarm.host.package_managers import packages_of
 from metalswarm.host.service import UNIT_FOLDER, ensure_active, ensure_units, observe_unit, remove_unit
 from metalswarm.parallel import in_parallel
 from metalswarm.ssh.session import File, Ssh
-from metalswarm.volumes.copies import connect, off_limits
+from metalswarm.volumes.stock.copies import connect, off_limits
 
 
 class TimerOnHost(OnHost[Spec, TimerState]):

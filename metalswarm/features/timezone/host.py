@@ -5,7 +5,7 @@ from __future__ import annotations
 from metalswarm.errors import HostError, HostFault
 from metalswarm.features.contract import OnHost
 from metalswarm.features.timezone.plan import Values
-from metalswarm.settings.host_settings import SETTINGS
+from metalswarm.settings.models.host_settings import SETTINGS
 
 
 class Host(OnHost[Values, Values]):

@@ -15,6 +15,7 @@ import httpx
 from metalswarm.advice import on_host
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault, PlanRefused
+from metalswarm.host.tar import pack_files
 from metalswarm.netboot.boot_host import reach_service
 from metalswarm.netboot.kexec.network import ram_link
 from metalswarm.netboot.kexec.plan import from_rescue
@@ -25,9 +26,8 @@ from metalswarm.netboot.server.task_archive import KERNEL_ARGUMENTS
 from metalswarm.netboot.task import InstallTask
 from metalswarm.script_files import read_script
 from metalswarm.settings.codec import encode
-from metalswarm.settings.installation import BootSpec
+from metalswarm.settings.sections.installation import BootSpec
 from metalswarm.ssh.session import Ssh
-from metalswarm.tar import pack_files
 
 __all__ = ["load_ram_system", "rehearse"]
 

@@ -14,7 +14,7 @@ from metalswarm.netboot.kexec.plan import from_rescue
 from metalswarm.netboot.kexec.ram_system import give_task, has_written, is_from_rescue, restart
 from metalswarm.netboot.task import PORT, Event, InstallTask
 from metalswarm.settings.access import Access
-from metalswarm.settings.installation import BootSpec
+from metalswarm.settings.sections.installation import BootSpec
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Pending, wait_until
 

@@ -27,9 +27,9 @@ from metalswarm.netboot.server.image import DiskImage
 from metalswarm.netboot.server.machine import Machine, parse_machine
 from metalswarm.netboot.server.packages import microcode_file
 from metalswarm.netboot.task import InstallTask
-from metalswarm.settings.identifiers import same_serial, same_uuid
-from metalswarm.settings.installation import Installer
-from metalswarm.settings.requirements import DiskSpec
+from metalswarm.settings.sections.installation import Installer
+from metalswarm.settings.sections.requirements import DiskSpec
+from metalswarm.settings.values.identifiers import same_serial, same_uuid
 
 __all__ = [
     "Machine",

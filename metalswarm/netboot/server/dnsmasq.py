@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from metalswarm.netboot.task import PORT
-from metalswarm.settings.installation import BootMethod, BootSpec, Dhcp
+from metalswarm.settings.sections.installation import BootMethod, BootSpec, Dhcp
 
 __all__ = ["SHIM", "configuration", "find_address", "known_hosts"]
 

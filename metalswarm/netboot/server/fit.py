@@ -10,8 +10,8 @@ from metalswarm.host.hardware import Disk, fitting
 from metalswarm.netboot.server.image import DiskImage, Drivers
 from metalswarm.netboot.server.machine import Driver, Machine
 from metalswarm.netboot.task import InstallTask
-from metalswarm.settings.layout import StorageSpec
-from metalswarm.settings.requirements import spell_size
+from metalswarm.settings.sections.layout import StorageSpec
+from metalswarm.settings.sections.requirements import spell_size
 
 __all__ = [
     "OTHER_BOOT_HOST",

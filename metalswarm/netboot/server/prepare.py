@@ -35,7 +35,7 @@ from metalswarm.netboot.server.packages import (
 )
 from metalswarm.netboot.server.signed import fetch_signed_loaders
 from metalswarm.settings.codec import decode, encode
-from metalswarm.settings.installation import Installer, System
+from metalswarm.settings.sections.installation import Installer, System
 
 __all__ = ["prepare", "system_files"]
 

@@ -13,7 +13,7 @@ from metalswarm.netboot.server.image import Drivers, parse_drivers
 from metalswarm.netboot.server.machine import Machine, parse_machine
 from metalswarm.netboot.server.prepare import system_files
 from metalswarm.netboot.task import InstallTask
-from metalswarm.settings.layout import NetworkSpec
+from metalswarm.settings.sections.layout import NetworkSpec
 
 __all__ = ["Rehearsal", "rehearse"]
 

@@ -55,7 +55,7 @@ from metalswarm.netboot.server.prepare import system_files
 from metalswarm.netboot.server.rehearsal import Rehearsal, rehearse
 from metalswarm.netboot.task import ARMED_SECONDS, PORT, TEST_MEDIUM, Event, InstallTask
 from metalswarm.settings.codec import decode
-from metalswarm.settings.installation import BootMethod, BootSpec
+from metalswarm.settings.sections.installation import BootMethod, BootSpec
 
 __all__ = ["serve"]
 

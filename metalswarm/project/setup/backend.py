@@ -14,11 +14,11 @@ from typing import Any
 import typer
 
 from metalswarm.errors import SettingsError
-from metalswarm.local_files import write_file
+from metalswarm.local.local_files import write_file
 from metalswarm.project.pulumi_cli import PASSPHRASE_FILE, ask_pulumi, set_passphrase, typed_in
 from metalswarm.project.stack import Stack
 from metalswarm.settings.problems import Problems
-from metalswarm.settings.yaml_files import read_yaml
+from metalswarm.settings.reading.yaml_files import read_yaml
 
 __all__ = ["ensure_stack", "find_stack"]
 

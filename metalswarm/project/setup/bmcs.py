@@ -12,16 +12,16 @@ import typer
 from metalswarm.bmc.interface import Bmc, HasIdentifiers, Identifiers
 from metalswarm.context import Context
 from metalswarm.errors import BmcError, BmcFault, SettingsError
-from metalswarm.local_files import write_file
+from metalswarm.local.local_files import write_file
 from metalswarm.project.server_list import inventories_of
 from metalswarm.project.stack import Stack, open_context
 from metalswarm.settings.access import BmcAddress, BmcProtocol
-from metalswarm.settings.credentials import Credentials
-from metalswarm.settings.edit import change_values, has_value
-from metalswarm.settings.identifiers import same_serial, same_uuid
-from metalswarm.settings.inventory import read_inventory
 from metalswarm.settings.problems import Problems
+from metalswarm.settings.reading.inventory import read_inventory
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import Fleet, HostFacts
+from metalswarm.settings.values.identifiers import same_serial, same_uuid
+from metalswarm.settings.writing.edit import change_values, has_value
 from metalswarm.wait import Run
 
 __all__ = ["check_bmcs"]

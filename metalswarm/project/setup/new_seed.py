@@ -7,14 +7,14 @@ from functools import partial
 
 from metalswarm.commands.environments.states import Environment, environment_of, read_environments
 from metalswarm.errors import MetalError
-from metalswarm.manual import manual
+from metalswarm.local.manual import manual
 from metalswarm.project.pulumi_cli import ask_pulumi, store_secret
 from metalswarm.project.setup.stack_secrets import random_seed
 from metalswarm.project.shared_secrets import read_configs, seeds_in
 from metalswarm.project.stack import Stack
-from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.data_folder import DataFolder
-from metalswarm.settings.seeds import seed_name
+from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.settings.secrets.seeds import seed_name
 
 # A shared SSH key or BMC login belongs to the operators, not to an environment.
 _OF_AN_ENVIRONMENT = tuple(f"metalswarm:{kind}-" for kind in ("secret", "manager", "hook", "registry"))

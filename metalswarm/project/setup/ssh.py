@@ -15,9 +15,9 @@ from metalswarm.commands.importers.arguments import read_arguments
 from metalswarm.commands.importers.servers import take_servers
 from metalswarm.errors import SILENT, HostError, HostFault, InputError
 from metalswarm.settings.access import Access
-from metalswarm.settings.credentials import Credentials
-from metalswarm.settings.fields import is_name
-from metalswarm.settings.ssh_login import has_passphrase
+from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.settings.secrets.ssh_login import has_passphrase
+from metalswarm.settings.values.fields import is_name
 from metalswarm.ssh.blocked_login import DisabledUser
 from metalswarm.ssh.pool import SshPool
 from metalswarm.wait import Run

@@ -14,7 +14,7 @@ from metalswarm.errors import InputError, SettingsError
 from metalswarm.project.pulumi_cli import store_secret
 from metalswarm.project.setup.ssh import Key
 from metalswarm.project.stack import Stack
-from metalswarm.settings.credentials import SEED_BYTES, Credentials, correction
+from metalswarm.settings.secrets.credentials import SEED_BYTES, Credentials, correction
 
 __all__ = ["ensure_secrets", "random_seed"]
 

@@ -16,7 +16,7 @@ from metalswarm.project.setup.ssh import Key, choose_key
 from metalswarm.project.setup.stack_secrets import ensure_secrets
 from metalswarm.project.stack import Stack
 from metalswarm.settings.access import Access
-from metalswarm.settings.credentials import secret_names
+from metalswarm.settings.secrets.credentials import secret_names
 from metalswarm.settings.spec import Fleet
 
 __all__ = ["set_up"]

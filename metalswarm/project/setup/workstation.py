@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from metalswarm.project.setup.ssh import Key
 from metalswarm.settings.access import Access
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.ssh.pool import SshPool
 from metalswarm.ssh.server_end import client_address
 from metalswarm.wait import Run

@@ -11,7 +11,7 @@ from typing import Any
 from metalswarm.errors import SettingsError
 from metalswarm.runtime.command.pulumi_cli import ask_pulumi
 from metalswarm.runtime.command.selected import RUN, full_name
-from metalswarm.settings.saved_secrets import has_secrets, revealed
+from metalswarm.settings.secrets.saved_secrets import has_secrets, revealed
 
 __all__ = ["read_revealed_state", "read_state"]
 

@@ -36,8 +36,8 @@ def read_destroy_rule(stack: str) -> str:
 
     :raises SettingsError: it cannot be read.
     """
-    from metalswarm.settings.keys import nested
-    from metalswarm.settings.stack_model import FleetModel
+    from metalswarm.settings.models.stack_model import FleetModel
+    from metalswarm.settings.values.keys import nested
 
     fleet = read_config(stack, secrets=False).get("metalswarm:fleet", "{}")
     if not fleet:

@@ -24,7 +24,7 @@ from metalswarm.runtime.provider.stack_state import read_resources
 from metalswarm.runtime.server import DESTROY, SUMMARY
 from metalswarm.settings.codec import decode
 from metalswarm.settings.spec import DestroyRule, Fleet
-from metalswarm.volumes.known import read_known
+from metalswarm.volumes.records.known import read_known
 
 if TYPE_CHECKING:
     from metalswarm.components.internal.fleet import BuiltFleet

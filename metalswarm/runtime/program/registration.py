@@ -10,7 +10,7 @@ from pulumi.runtime.proto import resource_pb2
 from pulumi.runtime.settings import SETTINGS, get_monitor
 
 from metalswarm.cluster.rollout_state.registrations import Registrations
-from metalswarm.settings.saved_secrets import OURS
+from metalswarm.settings.secrets.saved_secrets import OURS
 
 __all__ = ["Skipped", "read_registrations", "skip_dependents"]
 

@@ -6,11 +6,11 @@ imports everything before the first operation. Previews do not import this modul
 
 from importlib import import_module
 
-from metalswarm.settings.features import feature_modules
+from metalswarm.settings.models.features import feature_modules
 
 MODULES = (
     "metalswarm.commands.cluster_backup.backup",
-    "metalswarm.compose.names",
+    "metalswarm.compose.syntax.names",
     "metalswarm.consul.formed",
     "metalswarm.consul.join",
     "metalswarm.consul.leave",
@@ -39,23 +39,23 @@ MODULES = (
     "metalswarm.rollout.rolling",
     "metalswarm.rollout.system",
     "metalswarm.runtime.provider.partial",
-    "metalswarm.settings.credentials",
-    "metalswarm.settings.hooks",
+    "metalswarm.settings.secrets.credentials",
+    "metalswarm.settings.models.hooks",
     "metalswarm.stackengine.node",
     "metalswarm.stackengine.ring",
     "metalswarm.swarm.contents",
-    "metalswarm.swarm.drain",
-    "metalswarm.swarm.gates",
-    "metalswarm.swarm.ingress",
-    "metalswarm.swarm.join",
-    "metalswarm.swarm.maintain",
+    "metalswarm.swarm.membership.drain",
+    "metalswarm.swarm.membership.gates",
+    "metalswarm.swarm.network.ingress",
+    "metalswarm.swarm.membership.join",
+    "metalswarm.swarm.supervision.maintain",
     "metalswarm.swarm.managers",
     "metalswarm.swarm.record",
     "metalswarm.deployment.deploy",
     "metalswarm.deployment.turn",
     "metalswarm.deployment.drift",
-    "metalswarm.volumes.leftovers",
-    "metalswarm.volumes.update",
+    "metalswarm.volumes.inspecting.leftovers",
+    "metalswarm.volumes.updating.update",
 )
 
 # Not as statements, because a linter removes imports that nothing uses.

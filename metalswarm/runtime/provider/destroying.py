@@ -15,7 +15,7 @@ from metalswarm.runtime.provider.partial import check_destroy
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.provider.stack_state import may_reinstall, read_resources
 from metalswarm.settings.codec import encode
-from metalswarm.volumes.known import read_known
+from metalswarm.volumes.records.known import read_known
 
 __all__ = ["look_at_clusters", "prepare_destroy"]
 

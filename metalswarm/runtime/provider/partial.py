@@ -17,7 +17,7 @@ from metalswarm.runtime.command import cli_process
 from metalswarm.runtime.command.saved_state import read_revealed_state, read_state
 from metalswarm.runtime.command.selection import Selection
 from metalswarm.runtime.provider.process import process
-from metalswarm.settings.saved_secrets import OURS
+from metalswarm.settings.secrets.saved_secrets import OURS
 
 __all__ = ["check_destroy", "guard_partial", "left_out_layers"]
 

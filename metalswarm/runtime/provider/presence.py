@@ -18,8 +18,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import IO
 
-from metalswarm.local_files import is_locked
-from metalswarm.local_processes import identity_of
+from metalswarm.local.local_files import is_locked
+from metalswarm.local.local_processes import identity_of
 from metalswarm.runtime.command.cli_process import find_cli
 from metalswarm.runtime.provider.session import Session
 

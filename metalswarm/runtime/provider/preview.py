@@ -11,7 +11,7 @@ from metalswarm.actions import Line, announced
 from metalswarm.cluster.fleet_plan import FleetPlan
 from metalswarm.commands.review.quiet_settings import describe_quiet_settings
 from metalswarm.commands.review.report import Report, changed_settings
-from metalswarm.compose.changes import Plans, StacksUpdate
+from metalswarm.compose.previews.changes import Plans, StacksUpdate
 from metalswarm.deployment.record import Record
 from metalswarm.machine.plan import DeleteReason, DiskLoss
 from metalswarm.rollout.change import Change, Installed, Operation
@@ -23,7 +23,7 @@ from metalswarm.rollout.unfinished import Built
 from metalswarm.runtime.provider.claimed_hosts import find_claims
 from metalswarm.settings.codec import plain_values
 from metalswarm.settings.spec import Fleet
-from metalswarm.volumes.known import read_known
+from metalswarm.volumes.records.known import read_known
 
 __all__ = ["Preview"]
 
@@ -172,6 +172,6 @@ def _with_all_systems(last: Fleet) -> Fleet:
     """Add the built-in systems that are newer than the last update. They are no edit of the settings."""
     if not last.systems:
         return last
-    from metalswarm.settings.boot import resolve_systems
+    from metalswarm.settings.checking.boot import resolve_systems
 
     return replace(last, systems={**resolve_systems({}), **last.systems})

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 
 from metalswarm.actions import Action
 from metalswarm.cluster.rollout_state.slots import RolloutSlots
+from metalswarm.logs.update_log import UpdateLog
 from metalswarm.machine.plan import DeleteReason
 from metalswarm.machine.spec import generation_of
 from metalswarm.runtime.command import cli_process
@@ -28,7 +29,6 @@ from metalswarm.runtime.provider.session import Session
 from metalswarm.runtime.provider.stall import Stalls
 from metalswarm.runtime.provider.unsaved import Unsaved
 from metalswarm.settings.data_folder import DataFolder
-from metalswarm.update_log import UpdateLog
 
 if TYPE_CHECKING:
     from metalswarm.context import Context
@@ -144,8 +144,8 @@ class ProviderProcess:
         from metalswarm.context import Context
         from metalswarm.runtime.command.saved_plans import read_last_plans
         from metalswarm.runtime.provider.stored_keys import StoredKeys
-        from metalswarm.settings.credentials import Credentials
         from metalswarm.settings.load import load_fleet
+        from metalswarm.settings.secrets.credentials import Credentials
         from metalswarm.wait import Run
 
         with self._lock:
@@ -202,9 +202,9 @@ class ProviderProcess:
         :raises SettingsError: there are none.
         """
         from metalswarm.errors import SettingsError
-        from metalswarm.settings.in_code import gives_hosts
-        from metalswarm.settings.keys import nested
-        from metalswarm.settings.stack_model import FleetModel
+        from metalswarm.settings.models.stack_model import FleetModel
+        from metalswarm.settings.reading.in_code import gives_hosts
+        from metalswarm.settings.values.keys import nested
 
         given = json.loads(self._settings or self._config.get("metalswarm:fleet") or "{}")
         if not gives_hosts(given, Path.cwd()):
@@ -231,7 +231,7 @@ class ProviderProcess:
 
         :raises SettingsError: the stack has none.
         """
-        from metalswarm.settings.credentials import Credentials
+        from metalswarm.settings.secrets.credentials import Credentials
 
         with self._lock:
             return Credentials.from_config(dict(self._config), os.environ).seeds()
@@ -293,7 +293,7 @@ class ProviderProcess:
 
     def _before_erase(self, ctx: Context, host: str, access: Access | None) -> None:
         from metalswarm.features.service import used_features
-        from metalswarm.volumes.guard import before_erase
+        from metalswarm.volumes.updating.guard import before_erase
 
         # `on_destroy: reinstall` asks for exactly this, and the volumes have nowhere to go.
         if self.leaving(host) is DeleteReason.DESTROYED:

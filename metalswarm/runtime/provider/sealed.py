@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 
 from metalswarm.errors import SettingsError
 from metalswarm.machine.unsaved import UnsavedChange
-from metalswarm.settings.secrecy import NAMES
-from metalswarm.settings.seeds import Seeds, all_seeds
+from metalswarm.settings.secrets.secrecy import NAMES
+from metalswarm.settings.secrets.seeds import Seeds, all_seeds
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.ciphers.aead import AESGCM

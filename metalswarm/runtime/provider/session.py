@@ -8,10 +8,10 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 
-from metalswarm.debug_log import hide_arguments
+from metalswarm.logs.debug_log import hide_arguments
 from metalswarm.masking import keep_secret_settings, masked
 from metalswarm.runtime.command.selected import for_stack
-from metalswarm.settings.secrecy import Secrecy
+from metalswarm.settings.secrets.secrecy import Secrecy
 
 __all__ = ["Session"]
 

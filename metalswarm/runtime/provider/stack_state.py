@@ -10,7 +10,7 @@ from metalswarm.machine.unsaved import UnsavedChange
 from metalswarm.rollout.unfinished import Built, Resource
 from metalswarm.runtime.command.saved_state import read_revealed_state, read_state
 from metalswarm.runtime.provider.process import process
-from metalswarm.settings.saved_secrets import OURS
+from metalswarm.settings.secrets.saved_secrets import OURS
 from metalswarm.settings.spec import OnLeave
 
 __all__ = ["find_empty", "has_swarm", "may_reinstall", "read_architecture", "read_built", "read_resources"]

@@ -25,7 +25,7 @@ from metalswarm.errors import PlanRefused, SettingsError
 from metalswarm.runtime.command import cli_process, saved_state
 from metalswarm.runtime.command.selected import RUN
 from metalswarm.runtime.command.selection import Selection
-from metalswarm.settings.saved_secrets import OURS
+from metalswarm.settings.secrets.saved_secrets import OURS
 
 Handler = Callable[[Any, Any], Any]
 

@@ -18,7 +18,7 @@ import pulumi
 
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.errors import SettingsError
-from metalswarm.local_files import check_data, left_behind
+from metalswarm.local.local_files import check_data, left_behind
 from metalswarm.machine.records import HostRecords
 from metalswarm.machine.unsaved import (
     Operation,
@@ -32,8 +32,8 @@ from metalswarm.runtime.command.saved_state import read_state
 from metalswarm.runtime.provider.sealed import seal, unseal
 from metalswarm.runtime.provider.session import Session
 from metalswarm.settings.data_folder import DataFolder
-from metalswarm.settings.saved_secrets import has_secrets
-from metalswarm.settings.seeds import Seeds
+from metalswarm.settings.secrets.saved_secrets import has_secrets
+from metalswarm.settings.secrets.seeds import Seeds
 from metalswarm.settings.spec import Fleet
 from metalswarm.wait import Run
 

@@ -21,8 +21,8 @@ import grpc
 
 from metalswarm.compat.classes import accept_former_names
 from metalswarm.compose.history import only_remembered
-from metalswarm.debug_log import start_debug_log
 from metalswarm.errors import PlanRefused, SettingsError
+from metalswarm.logs.debug_log import start_debug_log
 from metalswarm.runtime.command.saved_plans import read_last_plans
 from metalswarm.runtime.command.saved_state import read_state
 from metalswarm.runtime.command.selected import RUN
@@ -36,7 +36,7 @@ from metalswarm.runtime.server.ending import Ending
 from metalswarm.runtime.server.engine import EngineLog
 from metalswarm.runtime.server.interceptor import RequestInterceptor
 from metalswarm.settings.codec import decode
-from metalswarm.settings.secrecy import Secrecy
+from metalswarm.settings.secrets.secrecy import Secrecy
 
 __all__ = ["main", "workers"]
 

@@ -9,17 +9,17 @@ from typing import Any
 
 from metalswarm.advice import UP, Problem
 from metalswarm.cluster.scheduled_job import schedule_of
-from metalswarm.compose.min_replicas import minimum_in
+from metalswarm.compose.services.min_replicas import minimum_in
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import Cancelled, MetalError
-from metalswarm.swarm.forced_update import replace_tasks
 from metalswarm.swarm.health.containers import find_container, open_engine, read_health
 from metalswarm.swarm.health.state import Health
-from metalswarm.swarm.listing import read_candidates, read_tasks
-from metalswarm.swarm.placement import NodeCandidate, Task, place_of
-from metalswarm.swarm.restarts import is_endless, is_periodic
-from metalswarm.swarm.service_state import is_job
+from metalswarm.swarm.tasks.forced_update import replace_tasks
+from metalswarm.swarm.tasks.listing import read_candidates, read_tasks
+from metalswarm.swarm.tasks.placement import NodeCandidate, Task, place_of
+from metalswarm.swarm.tasks.restarts import is_endless, is_periodic
+from metalswarm.swarm.tasks.service_state import is_job
 
 _Entry = Mapping[str, Any]
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from metalswarm.compose.min_replicas import healthy_replicas
+from metalswarm.compose.services.min_replicas import healthy_replicas
 from metalswarm.swarm.health.state import Health
-from metalswarm.swarm.placement import NodeCandidate, Service, Task, fits, place_of
-from metalswarm.swarm.service_state import ATTEMPTS
+from metalswarm.swarm.tasks.placement import NodeCandidate, Service, Task, fits, place_of
+from metalswarm.swarm.tasks.service_state import ATTEMPTS
 
 # Source: swarmkit, design/task_model.md: states between the choice of a node and the first passed health check.
 _UNDER_WAY = ("assigned", "accepted", "preparing", "ready", "starting")

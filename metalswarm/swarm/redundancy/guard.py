@@ -11,10 +11,10 @@ from metalswarm.errors import ClusterError
 from metalswarm.locks import cluster_lock
 from metalswarm.swarm.health.state import Health
 from metalswarm.swarm.health.tasks import TaskHealth
-from metalswarm.swarm.listing import read_candidates, read_tasks
-from metalswarm.swarm.placement import NodeCandidate, fits
 from metalswarm.swarm.redundancy.count import Redundancy
 from metalswarm.swarm.redundancy.observe import read_redundancy
+from metalswarm.swarm.tasks.listing import read_candidates, read_tasks
+from metalswarm.swarm.tasks.placement import NodeCandidate, fits
 from metalswarm.wait import Pending, wait_until
 
 _WHAT = "its services have enough healthy replicas on other hosts"

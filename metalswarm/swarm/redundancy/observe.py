@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from metalswarm.compose.min_replicas import minimum_in
+from metalswarm.compose.services.min_replicas import minimum_in
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.swarm.health.containers import read_health
-from metalswarm.swarm.listing import read_candidates, read_tasks, service_of
-from metalswarm.swarm.placement import NodeCandidate, Task
 from metalswarm.swarm.redundancy.count import Redundancy, live_tasks, replicas_by_host
+from metalswarm.swarm.tasks.listing import read_candidates, read_tasks, service_of
+from metalswarm.swarm.tasks.placement import NodeCandidate, Task
 
 _Entry = Mapping[str, Any]
 

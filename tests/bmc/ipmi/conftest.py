@@ -8,7 +8,7 @@ import pytest
 from lab.bmc.responder import Behaviour, Responder
 from metalswarm.bmc.pool import BmcPool
 from metalswarm.settings.access import BmcAddress, BmcProtocol, IpmiDriver
-from metalswarm.settings.credentials import BmcLogin
+from metalswarm.settings.secrets.credentials import BmcLogin
 
 USER, PASSWORD = "admin", "s3cret-of-test"
 

@@ -12,7 +12,7 @@ from lab.faults.rules import Action, Rule
 from metalswarm.bmc.interface import BmcIdentity, BootDevice, BootTarget, Power
 from metalswarm.bmc.pool import BmcPool
 from metalswarm.errors import BmcError, BmcFault, Cancelled
-from metalswarm.settings.credentials import BmcLogin
+from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Run
 from tests.bmc.ipmi.conftest import PASSWORD, USER, OneLogin, address_of
 from tests.waiting import hurried

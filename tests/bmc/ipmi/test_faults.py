@@ -18,7 +18,7 @@ from metalswarm.bmc.interface import BootDevice, BootTarget, Power
 from metalswarm.bmc.pool import BmcPool
 from metalswarm.bmc.rmcp.packets import SUITE_3, SUITE_17
 from metalswarm.errors import BmcError, BmcFault
-from metalswarm.settings.credentials import BmcLogin
+from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Limit, Run
 from tests.bmc.ipmi.conftest import PASSWORD, USER, OneLogin, address_of
 from tests.lab.advice import parts_of

@@ -17,7 +17,7 @@ from metalswarm.machine.boot import arm_boot
 from metalswarm.machine.boot_device import request_boot
 from metalswarm.machine.power import reach_power, read_power
 from metalswarm.machine.records import HostRecords
-from metalswarm.settings.credentials import BmcLogin, Credentials
+from metalswarm.settings.secrets.credentials import BmcLogin, Credentials
 from metalswarm.settings.spec import Deadlines, DockerSpec, FirmwareMode, Fleet, Limits, PowerState, ReadyFloors
 from metalswarm.ssh.process import Completed
 from tests.bmc.ipmi.conftest import PASSWORD, USER, OneLogin, address_of

@@ -12,7 +12,7 @@ from metalswarm.bmc.pool import BmcPool
 from metalswarm.bmc.redfish.client import RedfishBmc
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress, BmcProtocol
-from metalswarm.settings.credentials import BmcLogin
+from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Run
 from tests.bmc.ipmi.conftest import PASSWORD, USER, OneLogin, address_of
 from tests.bmc.redfish.conftest import certificate, make_pool, redfish  # noqa: F401

@@ -9,7 +9,7 @@ from metalswarm.bmc.interface import Power
 from metalswarm.bmc.pool import BmcPool
 from metalswarm.errors import BmcFault, SettingsError
 from metalswarm.settings.access import BmcAddress, BmcProtocol
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.wait import Run
 from tests.bmc.ipmi.conftest import address_of
 

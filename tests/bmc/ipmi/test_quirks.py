@@ -19,7 +19,7 @@ from metalswarm.bmc.pool import BmcPool
 from metalswarm.bmc.quirks import BOOK, QUIRKS, BootMode, Device, Quirk, Treatment, asks_firmware, treatment_of
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress, BmcProtocol
-from metalswarm.settings.credentials import BmcLogin
+from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Run
 from tests.bmc.ipmi.conftest import PASSWORD, USER, OneLogin
 

@@ -15,7 +15,7 @@ from metalswarm.bmc.rmcp.session import NoReply, Session
 from metalswarm.bmc.rmcp.udp import resolve
 from metalswarm.errors import BmcError, BmcFault, Cancelled
 from metalswarm.settings.access import BmcAddress, BmcProtocol
-from metalswarm.settings.credentials import BmcLogin
+from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Run
 from tests.bmc.ipmi.conftest import PASSWORD, USER, address_of
 from tests.waiting import wait_for

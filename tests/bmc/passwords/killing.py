@@ -18,7 +18,7 @@ from metalswarm.bmc.redfish.users import RedfishAccount, RedfishPasswordLogin
 from metalswarm.errors import BmcError
 from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.codec import decode, encode
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from tests.bmc.passwords.locking import Bench, limit
 
 __all__ = ["killed_at"]

@@ -16,7 +16,7 @@ from lab.redfish.responder import Responder as RedfishResponder
 from metalswarm.bmc.password_journal import Records
 from metalswarm.bmc.pool import BmcPool
 from metalswarm.settings.access import BmcAddress, BmcProtocol
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.wait import Deadline, Run
 from tests.waiting import hurried
 

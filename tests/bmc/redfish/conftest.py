@@ -10,7 +10,7 @@ from lab.redfish.http import Certificate, make_certificate
 from lab.redfish.responder import Responder
 from metalswarm.bmc.pool import BmcPool
 from metalswarm.settings.access import BmcAddress, BmcProtocol
-from metalswarm.settings.credentials import BmcLogin
+from metalswarm.settings.secrets.credentials import BmcLogin
 from tests.bmc.ipmi.conftest import PASSWORD, USER, OneLogin
 
 

@@ -27,7 +27,7 @@ from metalswarm.netboot import boot_host
 from metalswarm.netboot.server import service
 from metalswarm.netboot.server.answers import prove
 from metalswarm.netboot.task import MEDIUM_PREFIX, TEST_MEDIUM
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.ssh.process import Completed
 from metalswarm.wait import Run
 from tests.bmc.ipmi.conftest import PASSWORD, USER

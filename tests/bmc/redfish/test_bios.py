@@ -19,7 +19,7 @@ from metalswarm.context import Context
 from metalswarm.errors import BmcError, BmcFault, HostError, HostFault, PlanRefused
 from metalswarm.machine.bios import differing, read_bios, stage_bios
 from metalswarm.settings.access import BmcAddress, BmcProtocol
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.wait import Run
 from tests.bmc.ipmi.conftest import PASSWORD, USER
 from tests.unit.small_fleet import small_fleet

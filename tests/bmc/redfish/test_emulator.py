@@ -8,7 +8,7 @@ from metalswarm.bmc.interface import BootTarget, Power
 from metalswarm.bmc.pool import BmcPool
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress, BmcProtocol
-from metalswarm.settings.credentials import BmcLogin
+from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Run
 from tests.bmc.ipmi.conftest import PASSWORD, USER, OneLogin
 from tests.bmc.redfish.emulator import SYSTEMS, Emulator

@@ -24,10 +24,10 @@ from metalswarm.netboot import boot_host
 from metalswarm.project.setup.bmcs import check_bmcs
 from metalswarm.project.stack import Stack
 from metalswarm.settings.access import BmcProtocol, IpmiDriver
-from metalswarm.settings.credentials import Credentials
-from metalswarm.settings.inventory import read_inventory
 from metalswarm.settings.load import load_fleet
 from metalswarm.settings.problems import Problems
+from metalswarm.settings.reading.inventory import read_inventory
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.wait import Run
 from tests.bmc.ipmi.conftest import PASSWORD, USER, address_of
 from tests.bmc.redfish.test_auto import auto, dead

@@ -28,8 +28,8 @@ from metalswarm.providers.boot_device import machine_spec
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.access import Access, BmcProtocol
 from metalswarm.settings.codec import encode
-from metalswarm.settings.credentials import Credentials
-from metalswarm.settings.installation import BootSpec, InstallSpec, System
+from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.settings.sections.installation import BootSpec, InstallSpec, System
 from metalswarm.settings.spec import Deadlines, OnLeave
 from metalswarm.wait import Limit, Run
 from tests.bmc.ipmi.test_first_boot import Pools

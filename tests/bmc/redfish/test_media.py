@@ -18,7 +18,7 @@ from metalswarm.machine.boot import disarm_boot
 from metalswarm.machine.install import await_install
 from metalswarm.machine.preflight import check_install
 from metalswarm.netboot.task import TEST_MEDIUM
-from metalswarm.settings.installation import BootMethod
+from metalswarm.settings.sections.installation import BootMethod
 from metalswarm.settings.spec import OnLeave
 from tests.bmc.redfish.media_site import HTTP, ISO, Site
 from tests.bmc.redfish.media_site import boot_folder as boot_folder  # the fixtures

@@ -20,7 +20,7 @@ from metalswarm.bmc.redfish.connection import _pause_of
 from metalswarm.bmc.redfish.http import Answer
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress, BmcProtocol
-from metalswarm.settings.credentials import BmcLogin
+from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.settings.spec import PowerRestore
 from metalswarm.wait import Run
 from tests.waiting import hurried

@@ -22,8 +22,8 @@ from metalswarm.machine import console_log
 from metalswarm.policy import REINSTALLS
 from metalswarm.runtime.command import saved_state
 from metalswarm.runtime.provider.process import process
-from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.load import load_fleet
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.wait import Run
 from tests.engine.fakemetal import chassis, cluster, links
 from tests.engine.fakemetal.changes import BLUE, CHANGES, TAKEN_BACK, Cluster, check, check_members, victims

@@ -22,13 +22,13 @@ import metalswarm.rollout.system
 import metalswarm.stackengine.node
 import metalswarm.stackengine.ring
 import metalswarm.swarm.contents
-import metalswarm.swarm.drain
-import metalswarm.swarm.gates
-import metalswarm.swarm.join
-import metalswarm.swarm.leave
-import metalswarm.swarm.maintain
-import metalswarm.volumes.guard
-import metalswarm.volumes.update
+import metalswarm.swarm.membership.drain
+import metalswarm.swarm.membership.gates
+import metalswarm.swarm.membership.join
+import metalswarm.swarm.membership.leave
+import metalswarm.swarm.supervision.maintain
+import metalswarm.volumes.updating.guard
+import metalswarm.volumes.updating.update
 from metalswarm.cluster.rollout_state.disrupt import at_once
 from metalswarm.context import Context
 from tests.engine.fakemetal import chassis, cluster
@@ -42,9 +42,9 @@ for module, names in {
     metalswarm.docker.engine: ("ensure_engine", "remove_engine"),
     metalswarm.consul.join: ("ensure_member",),
     metalswarm.consul.leave: ("remove_member",),
-    metalswarm.swarm.join: ("ensure_node",),
-    metalswarm.swarm.leave: ("ensure_removed",),
-    metalswarm.swarm.maintain: ("rotate_swarm",),
+    metalswarm.swarm.membership.join: ("ensure_node",),
+    metalswarm.swarm.membership.leave: ("ensure_removed",),
+    metalswarm.swarm.supervision.maintain: ("rotate_swarm",),
     metalswarm.deployment.deploy: (
         "check_stacks",
         "deploy_stacks",
@@ -62,11 +62,11 @@ metalswarm.features.host.remove_features = lambda *given: None
 metalswarm.features.host.observe_features = lambda *given: metalswarm.features.host.Findings()
 metalswarm.rollout.reinstall.ReachableManagers.open = lambda self, swarm, **_: nullcontext(None)
 metalswarm.rollout.successors.await_new_servers = lambda ctx, name, host: None
-metalswarm.swarm.drain.refuse_needed_host = lambda ctx, name, host, wanted: None
-metalswarm.volumes.guard.before_erase = create_autospec(metalswarm.volumes.guard.before_erase)
-metalswarm.volumes.update.ClusterVolumes = create_autospec(metalswarm.volumes.update.ClusterVolumes)
+metalswarm.swarm.membership.drain.refuse_needed_host = lambda ctx, name, host, wanted: None
+metalswarm.volumes.updating.guard.before_erase = create_autospec(metalswarm.volumes.updating.guard.before_erase)
+metalswarm.volumes.updating.update.ClusterVolumes = create_autospec(metalswarm.volumes.updating.update.ClusterVolumes)
 metalswarm.swarm.contents.observe_contents = cluster.observe_contents
 metalswarm.consul.formed.wait_formed = cluster.await_consul
-metalswarm.swarm.gates.wait_formed = cluster.await_managers
+metalswarm.swarm.membership.gates.wait_formed = cluster.await_managers
 metalswarm.stackengine.ring.wait_formed = cluster.await_ring
 metalswarm.portainer.environment.ensure_environment = lambda ctx, name: cluster.step(name, "Portainer is checked")

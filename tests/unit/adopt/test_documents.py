@@ -21,8 +21,8 @@ from metalswarm.commands.adopt.settings import AdoptOptions, adopted
 from metalswarm.errors import PlanRefused
 from metalswarm.host.marker import Marker, MarkerState
 from metalswarm.settings.load import load_stack_file
-from metalswarm.settings.render import settings_text
 from metalswarm.settings.spec import EngineRule
+from metalswarm.settings.writing.render import settings_text
 
 CHECKOUT = Path(__file__).parents[3]
 GOLDEN = CHECKOUT / "tests" / "golden" / "adopt"
@@ -125,8 +125,8 @@ def test_case(name: str, tmp_path: Path) -> None:
 
 
 def test_a_known_bmc_brings_the_generation_back(tmp_path: Path) -> None:
-    from metalswarm.settings.inventory import read_inventory
     from metalswarm.settings.problems import Problems
+    from metalswarm.settings.reading.inventory import read_inventory
 
     (tmp_path / "rack.yaml").write_text(
         "hosts:\n  n1: {address: 10.0.0.1, rack: r1, bmc: {address: 10.9.0.1, credentials: dell}}\n"

@@ -11,7 +11,7 @@ from metalswarm.commands.cluster_backup import recover
 from metalswarm.commands.cluster_backup.plan import Voter
 from metalswarm.context import Context
 from metalswarm.errors import PlanRefused
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.ssh.pool import SshPool
 from metalswarm.wait import Run
 from tests.unit.small_fleet import document, small_fleet

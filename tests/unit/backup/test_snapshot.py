@@ -16,7 +16,7 @@ from metalswarm.commands.cluster_backup.backup import check_snapshot
 from metalswarm.consul.api import ConsulSilent
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.wait import Run
 from tests.unit.small_fleet import small_fleet
 

@@ -13,7 +13,7 @@ from metalswarm.bmc.rmcp.packets import SUITE_3, SUITE_17, CipherSuite, Reply, R
 from metalswarm.bmc.rmcp.session import Session
 from metalswarm.bmc.rmcp.udp import resolve
 from metalswarm.settings.access import BmcAddress, BmcProtocol
-from metalswarm.settings.credentials import BmcLogin
+from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Run
 
 GOLDEN = Path(__file__).parents[2] / "golden" / "bmc"

@@ -14,8 +14,8 @@ from metalswarm.commands.containers.execution import read_variables
 from metalswarm.commands.containers.listing import Listing
 from metalswarm.commands.containers.one_off_plan import Port, Request, abandoned, choose_node, command_of, one_off_spec
 from metalswarm.errors import ClusterError, InputError
-from metalswarm.swarm.placement import NodeCandidate
 from metalswarm.swarm.spec import NAMESPACE
+from metalswarm.swarm.tasks.placement import NodeCandidate
 
 NODES = [NodeCandidate(name, name, name, "worker", open=True) for name in ("n1", "n2", "n3")]
 LDD = "linux-vdso.so.1 (0x1)\nlibc.so.6 => /lib64/libc.so.6 (0x2)\n/lib/ld-linux-aarch64.so.1 (0x3)\n"

@@ -12,7 +12,7 @@ from typer.testing import CliRunner
 from metalswarm.cli import context as context_module
 from metalswarm.cli.context import context_meta, docker_line, other_access, store_paths, write_private
 from metalswarm.errors import InputError, MetalError
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from tests.unit.small_fleet import document, small_fleet
 
 

@@ -17,7 +17,7 @@ from metalswarm.cli.init import app
 from metalswarm.cli.validate import app as validate
 from metalswarm.commands.discover.write import write_down
 from metalswarm.errors import HostError, SettingsError
-from metalswarm.local_files import create_files
+from metalswarm.local.local_files import create_files
 from metalswarm.project.ci_files import ci_files
 from metalswarm.project.new_project import complete_project, new_project
 from metalswarm.project.setup.ssh import choose_key

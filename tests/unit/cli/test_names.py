@@ -10,7 +10,7 @@ import pytest
 from lab.spec import LabSpec, write_lab
 from metalswarm.cli.main import main
 from metalswarm.project import stack
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.validate import natural
 from tests.unit.small_fleet import small_fleet
 

@@ -18,7 +18,7 @@ from metalswarm.commands.cluster_backup.plan import Recovery, RecoveryState, Vot
 from metalswarm.commands.cluster_backup.recover import RecoveryResult
 from metalswarm.commands.cluster_backup.restore import Restore
 from metalswarm.errors import MetalError, PlanRefused
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from tests.unit.small_fleet import OWNER, small_fleet
 
 SEED = bytes(range(32))

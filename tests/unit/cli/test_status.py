@@ -19,9 +19,9 @@ from metalswarm.commands.status.stacks import Problem, ServiceStatus, StackStatu
 from metalswarm.errors import InputError
 from metalswarm.project import stack
 from metalswarm.settings.data_folder import DataFolder
-from metalswarm.settings.limits import Limits
+from metalswarm.settings.sections.limits import Limits
 from metalswarm.settings.validate import natural
-from metalswarm.swarm.advice import SwarmServices, advise
+from metalswarm.swarm.supervision.advice import SwarmServices, advise
 from tests.unit.docs.markdown import CHECKOUT, Document
 
 ON, OK, NONE = Check("on", True), Check("ready", True, "debian-12"), Check("-")

@@ -6,7 +6,7 @@ from rich.console import Console
 
 from metalswarm.cli.watch import _news, _shown, _table
 from metalswarm.commands.status.timeline import HostProgress, Phase, follow_hosts
-from metalswarm.update_log import Operation
+from metalswarm.logs.update_log import Operation
 from tests.unit.small_fleet import small_fleet
 
 

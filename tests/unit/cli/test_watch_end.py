@@ -2,7 +2,7 @@ import subprocess
 from types import SimpleNamespace
 
 from metalswarm.cli import watch
-from metalswarm.local_processes import identity_of, is_running
+from metalswarm.local.local_processes import identity_of, is_running
 from metalswarm.runtime.command.cli_process import CliProcess
 from metalswarm.runtime.provider import presence
 from metalswarm.settings.data_folder import DataFolder

@@ -1,5 +1,5 @@
 from metalswarm.cluster.quorum import Rule
-from metalswarm.settings.stack_model import OVERRIDES
+from metalswarm.settings.models.stack_model import OVERRIDES
 
 
 def test_what_settings_can_waive_is_what_the_plan_judges_by() -> None:

@@ -54,4 +54,4 @@ def test_the_modules_of_a_moved_package_are_loaded_once(former):
 def test_a_module_that_left_a_moved_package_is_still_imported_from_it():
     program = "from metalswarm.status import volumes; print(volumes.__name__)"
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=False)
-    assert done.stdout.split() == ["metalswarm.volumes.status"], done.stderr
+    assert done.stdout.split() == ["metalswarm.volumes.inspecting.status"], done.stderr

@@ -22,7 +22,7 @@ import metalswarm
 from metalswarm.commands.status.last_update import fleet_of_program
 from metalswarm.components.internal import collection
 from metalswarm.settings.codec import unpack
-from metalswarm.settings.in_code import COMPONENT_TYPE
+from metalswarm.settings.reading.in_code import COMPONENT_TYPE
 from metalswarm.settings.spec import Fleet
 from tests.unit.components.registration import Registered, _Monitor, event_loop, register
 from tests.unit.small_fleet import document, small_fleet

@@ -7,7 +7,7 @@ import json
 import pulumi
 import pytest
 
-from metalswarm.settings.secrecy import Secrecy, secure_values
+from metalswarm.settings.secrets.secrecy import Secrecy, secure_values
 from tests.unit.components.test_public import blue, host
 from tests.unit.components.test_public import run as run  # the fixture
 

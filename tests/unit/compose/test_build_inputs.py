@@ -8,12 +8,12 @@ from typing import Any
 
 import pytest
 
-from metalswarm.compose.build_recipe import BadBuild, RecipeReader
 from metalswarm.compose.builds.dockerfile import used_images
-from metalswarm.compose.changes import StacksUpdate
 from metalswarm.compose.history import only_remembered
 from metalswarm.compose.prepare import Prepared
-from metalswarm.compose.secret_files import find_secret_files
+from metalswarm.compose.previews.changes import StacksUpdate
+from metalswarm.compose.projects.build_recipe import BadBuild, RecipeReader
+from metalswarm.compose.projects.secret_files import find_secret_files
 from metalswarm.compose.stacks import read_sources
 from metalswarm.errors import SettingsError
 from tests.unit.compose.projects import SEED, prepare, refusals, services

@@ -10,12 +10,12 @@ from typing import Any
 
 import pytest
 
-from metalswarm.compose.changes import StacksUpdate
 from metalswarm.compose.prepare import Prepared
+from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.compose.stacks import read_sources
 from metalswarm.errors import SettingsError
 from metalswarm.settings.codec import pack, unpack
-from metalswarm.settings.docker import DockerStackSpec
+from metalswarm.settings.sections.docker import DockerStackSpec
 from tests.unit.compose.projects import SECRET, SEED, prepare, refusals, services
 from tests.unit.small_fleet import document, small_fleet
 

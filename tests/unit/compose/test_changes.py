@@ -9,9 +9,9 @@ import yaml
 from hypothesis import given
 from hypothesis import strategies as st
 
-from metalswarm.compose.changes import StacksUpdate
 from metalswarm.compose.normal_form import normalise_here
 from metalswarm.compose.prepare import prepare_stacks
+from metalswarm.compose.previews.changes import StacksUpdate
 from tests.lab.scenario import patched
 from tests.unit.compose.test_prepare import SEED, with_docker
 from tests.unit.small_fleet import document, small_fleet

@@ -12,7 +12,7 @@ from metalswarm.compose.normal_form import normalise_here
 from metalswarm.compose.prepare import prepare_stacks
 from metalswarm.compose.values import read_values
 from metalswarm.errors import SettingsError
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from tests.engine.project import CHECKOUT
 from tests.unit.small_fleet import document, small_fleet
 

@@ -7,7 +7,7 @@ import pytest
 from metalswarm.compose.history import only_remembered
 from metalswarm.compose.normal_form import normalise_here
 from metalswarm.compose.prepare import prepare_stacks
-from metalswarm.compose.routes import NETWORK
+from metalswarm.compose.services.routes import NETWORK
 from metalswarm.errors import SettingsError
 from tests.unit.compose.projects import SEED, services
 from tests.unit.small_fleet import document, small_fleet

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm.compose.changes import StacksUpdate
-from metalswarm.compose.names import DIFFERENTLY
+from metalswarm.compose.previews.changes import StacksUpdate
+from metalswarm.compose.syntax.names import DIFFERENTLY
 from tests.unit.compose.projects import SEED, db, prepare, refusals, services
 from tests.unit.compose.test_prepare import with_docker
 from tests.unit.compose.test_project import ALTERNATIVE, DOTENV, NESTED, QUOTES

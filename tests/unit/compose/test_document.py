@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from metalswarm.compose.document import find_line, read_document, replace, texts
+from metalswarm.compose.syntax.document import find_line, read_document, replace, texts
 from metalswarm.errors import SettingsError
-from metalswarm.settings.yaml_files import decode
+from metalswarm.settings.reading.yaml_files import decode
 
 WRONG = {
     "services:\n\tweb: {}": "line 2: has a tab as indentation; allowed: spaces",

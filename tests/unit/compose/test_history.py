@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from metalswarm.compose.changes import StacksUpdate
 from metalswarm.compose.history import lost_dotenvs
+from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.errors import SettingsError
 from metalswarm.runtime.command import saved_state
 from metalswarm.runtime.command.saved_plans import read_last_plans

@@ -6,7 +6,7 @@ import pytest
 
 from metalswarm.compose.normal_form import normalise_here
 from metalswarm.compose.prepare import prepare_stacks
-from metalswarm.compose.routes import NETWORK
+from metalswarm.compose.services.routes import NETWORK
 from metalswarm.errors import SettingsError
 from metalswarm.features.timer_inputs import has_schedules
 from tests.unit.compose.projects import db, services

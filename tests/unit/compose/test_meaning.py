@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from metalswarm.compose.prepare import Prepared
-from metalswarm.compose.volumes import STAYS_WITH, consumers_in
-from metalswarm.volumes.announce import consumers_of
-from metalswarm.volumes.plan import choose_hosts, find_groups
+from metalswarm.compose.services.volumes import STAYS_WITH, consumers_in
+from metalswarm.volumes.decisions.plan import choose_hosts, find_groups
+from metalswarm.volumes.previews.announce import consumers_of
 from metalswarm.volumes.spec import Binding, Group, Host
 from tests.unit.compose.projects import SEED, db, prepare, refusals, services
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from metalswarm.compose.names import config_name, secret_name, volume_name
+from metalswarm.compose.syntax.names import config_name, secret_name, volume_name
 
 SEED = bytes(range(32))
 

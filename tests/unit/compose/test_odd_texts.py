@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from metalswarm.compose.document import write_document
 from metalswarm.compose.normal_form import normalise_here
 from metalswarm.compose.source import Source, read_source
-from metalswarm.compose.variables import escape
+from metalswarm.compose.syntax.document import write_document
+from metalswarm.compose.syntax.variables import escape
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import DockerStackSpec
 from tests.unit.compose.test_prepare import with_docker

@@ -11,7 +11,7 @@ import pytest
 from metalswarm.compose.normal_form import normalise_here
 from metalswarm.compose.output_cache import OutputCache, cache_directory
 from metalswarm.compose.prepare import prepare_stacks
-from metalswarm.compose.program import read_with_compose
+from metalswarm.compose.projects.program import read_with_compose
 from tests.unit.compose.projects import SECRET, SEED, db
 from tests.unit.small_fleet import document, small_fleet
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from metalswarm.compose.generated.portainer import AGENTS, SERVER
 from metalswarm.compose.normal_form import has_docker, normalise_here
-from metalswarm.compose.portainer import AGENTS, SERVER
 from metalswarm.compose.prepare import prepare_stacks
 from metalswarm.errors import SettingsError
 from tests.unit.small_fleet import document, small_fleet

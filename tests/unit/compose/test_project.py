@@ -10,9 +10,9 @@ import yaml
 from typer.testing import CliRunner
 
 from metalswarm.cli.validate import app
-from metalswarm.compose import project
-from metalswarm.compose.changes import StacksUpdate
 from metalswarm.compose.deployment import deployment_of, shown_document
+from metalswarm.compose.previews.changes import StacksUpdate
+from metalswarm.compose.projects import project
 from tests.unit.compose.projects import SECRET, SEED, db, prepare, refusals, services
 from tests.unit.settings.test_validate_compose_files import SETTINGS
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from metalswarm.compose.safe_updates import warn_of_unguarded, with_safe_updates
+from metalswarm.compose.services.safe_updates import warn_of_unguarded, with_safe_updates
+from metalswarm.compose.services.stages import Dependencies
 from metalswarm.compose.source import Source
-from metalswarm.compose.stages import Dependencies
 
 DELAY = {"delay": "10s"}
 ROLLBACK = {**DELAY, "failure_action": "rollback"}

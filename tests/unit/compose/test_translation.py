@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from metalswarm.compose.deployment import deployment_of
-from metalswarm.compose.volumes import consumers_in
+from metalswarm.compose.services.volumes import consumers_in
 from tests.unit.compose.projects import SEED, db, prepare, refusals, services
 
 pytestmark = pytest.mark.usefixtures("compose_bin")

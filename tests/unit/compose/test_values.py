@@ -8,7 +8,7 @@ import pytest
 
 from metalswarm.compose.values import digest_logins
 from metalswarm.errors import SettingsError
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 
 SEED = {"metalswarm:seed": base64.b64encode(b"s" * 32).decode()}
 

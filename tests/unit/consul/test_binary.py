@@ -11,9 +11,9 @@ import pytest
 from metalswarm.consul import binary
 from metalswarm.consul.binary import choose_artifact, install_binary
 from metalswarm.errors import HostError, SettingsError
-from metalswarm.settings.artifact import Artifact
-from metalswarm.settings.checks import CONSUL
+from metalswarm.settings.checking.checks import CONSUL
 from metalswarm.settings.codec import encode
+from metalswarm.settings.sections.artifact import Artifact
 from metalswarm.ssh.process import Completed
 from metalswarm.ssh.session import Ssh
 from tests.unit.host.releases import zip_of

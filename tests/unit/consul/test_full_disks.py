@@ -12,7 +12,7 @@ from metalswarm.consul.plan import Voters
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from tests.unit.small_fleet import document, small_fleet
 from tests.unit.test_barriers import SECRETS, Clock, SkippingRun
 

@@ -13,7 +13,7 @@ from metalswarm.consul import connect as living
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.wait import Run
 from tests.unit.small_fleet import small_fleet
 

@@ -17,7 +17,7 @@ from metalswarm.consul.spec import MemberSpec
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError, HostFault, PlanRefused
 from metalswarm.pki.authority import Authority
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.wait import Pending
 from tests.unit.pki.aged import BLUE, SEED, certificate
 from tests.unit.small_fleet import document, small_fleet

@@ -13,7 +13,7 @@ from metalswarm.consul.rotate import _alive
 from metalswarm.consul.secrets import ensure_management, is_stale
 from metalswarm.pki.authority import generations_in, trusted
 from metalswarm.pki.secrets import ClusterSecrets
-from metalswarm.settings.seeds import rotation_number
+from metalswarm.settings.secrets.seeds import rotation_number
 from metalswarm.settings.spec import Identity
 
 SEED = bytes(range(32))

@@ -9,7 +9,7 @@ from metalswarm.consul.spec import MemberSpec
 from metalswarm.consul.state import LocalFiles
 from metalswarm.context import Context
 from metalswarm.errors import PlanRefused
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.wait import Run
 from tests.unit.small_fleet import document, small_fleet
 

@@ -6,8 +6,8 @@ from types import SimpleNamespace
 import pytest
 
 from metalswarm.deployment.cleanup import remove_unused
-from metalswarm.swarm.one_offs import ONE_OFF_LABEL
 from metalswarm.swarm.spec import OWNER_LABEL
+from metalswarm.swarm.tasks.one_offs import ONE_OFF_LABEL
 from metalswarm.wait import Run
 
 

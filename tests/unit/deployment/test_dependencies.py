@@ -7,16 +7,16 @@ from threading import Barrier
 
 import pytest
 
-from metalswarm.compose.handovers import describe_handovers
-from metalswarm.compose.stages import Stage
+from metalswarm.compose.previews.handovers import describe_handovers
+from metalswarm.compose.services.stages import Stage
 from metalswarm.deployment.dependencies import awaited_stack, neighbours_of, plan_clearings
 from metalswarm.deployment.images import image_of
 from metalswarm.deployment.plan import Contents
 from metalswarm.deployment.prefetch import heirs_of_ports
 from metalswarm.deployment.release import Release
 from metalswarm.deployment.threads import side_by_side
-from metalswarm.swarm.listing import service_of
-from metalswarm.swarm.returning import is_global
+from metalswarm.swarm.tasks.listing import service_of
+from metalswarm.swarm.tasks.returning import is_global
 from tests.unit.deployment.test_plan import network, plan, published, service, stack
 
 PROXY = {"ports": [{"published": 80, "target": 80, "mode": "host"}]}

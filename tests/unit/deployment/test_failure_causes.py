@@ -7,8 +7,8 @@ from types import SimpleNamespace
 import pytest
 
 from metalswarm.deployment.failure import _Failure
-from metalswarm.swarm.placement import Service
-from metalswarm.swarm.service_state import state_of
+from metalswarm.swarm.tasks.placement import Service
+from metalswarm.swarm.tasks.service_state import state_of
 
 
 @pytest.mark.parametrize("stage", ["started", "completed"])

@@ -11,8 +11,8 @@ from metalswarm.commands.status.stacks import compare_stacks
 from metalswarm.deployment import ingress
 from metalswarm.deployment.drift import CLOSED_PORT, describe_drift
 from metalswarm.errors import MetalError
-from metalswarm.swarm.advice import PortProblem, SwarmServices, advise
-from metalswarm.swarm.forwarding import Forwarding
+from metalswarm.swarm.network.forwarding import Forwarding
+from metalswarm.swarm.supervision.advice import PortProblem, SwarmServices, advise
 from tests.waiting import hurried
 
 OPEN, CLOSED = Forwarding({"80/tcp": frozenset(["10.0.0.4"])}), Forwarding()

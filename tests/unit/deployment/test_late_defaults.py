@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from metalswarm.compose.deployment import deployment_of
-from metalswarm.compose.late_defaults import GRACE, MONITOR, SHORT_DELAY, START_INTERVAL, value_at
 from metalswarm.compose.prepare import Prepared
+from metalswarm.compose.services.late_defaults import GRACE, MONITOR, SHORT_DELAY, START_INTERVAL, value_at
 from metalswarm.deployment.late_defaults import with_late_defaults
 from tests.unit.compose.projects import SEED, prepare, services
 from tests.unit.compose.test_uploads import CLUSTER, application

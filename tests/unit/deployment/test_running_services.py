@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from metalswarm.compose.deployment import deployment_of
-from metalswarm.compose.volumes import STAYS_WITH
+from metalswarm.compose.services.volumes import STAYS_WITH
 from metalswarm.deployment.plan import Contents, plan_stacks
 from metalswarm.deployment.record import Scope
 from metalswarm.deployment.release import plan_releases

@@ -10,7 +10,7 @@ from metalswarm.context import Context
 from metalswarm.deployment.builds import supply
 from metalswarm.deployment.builds.builder import Builder, DockerFailed
 from metalswarm.errors import PlanRefused
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.wait import Run
 from tests.unit.small_fleet import small_fleet
 

@@ -7,8 +7,8 @@ import yaml
 
 from metalswarm.commands.discover.entries import bmc_map, entry_lines
 from metalswarm.commands.discover.match import Found, Machine, RedfishRoot
-from metalswarm.settings.inventory_model import BmcModel
-from metalswarm.settings.render import one_line, quoted
+from metalswarm.settings.models.inventory_model import BmcModel
+from metalswarm.settings.writing.render import one_line, quoted
 
 EVIL = "2#\n  evil: {address: 10.66.6.6}\r\x85\u2028\x1b[2J"
 

@@ -14,8 +14,8 @@ from metalswarm.commands.discover.match import Found, Known, Machine, RedfishRoo
 from metalswarm.commands.discover.scan import Discovery, known_hosts
 from metalswarm.commands.discover.write import left, write_down
 from metalswarm.errors import SettingsError
-from metalswarm.settings.inventory import read_inventory
 from metalswarm.settings.problems import Problems
+from metalswarm.settings.reading.inventory import read_inventory
 from metalswarm.settings.spec import HostFacts
 from metalswarm.settings.validate import validate_files
 

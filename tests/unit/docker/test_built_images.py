@@ -10,7 +10,7 @@ from metalswarm.compose.builds.context import BuildContext
 from metalswarm.compose.builds.ignore import IgnoreRules
 from metalswarm.deployment.builds.plan import hosts_by_architecture, surplus_images
 from metalswarm.docker.layers import Layer, StoredLayers
-from metalswarm.swarm.placement import NodeCandidate
+from metalswarm.swarm.tasks.placement import NodeCandidate
 
 FILES = {"a.md", "b.py", "doc/c.md", "doc/old/d.md", "src/doc/e.py"}
 

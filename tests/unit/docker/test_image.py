@@ -14,7 +14,7 @@ import pytest
 
 from metalswarm.docker.archive import LocalImages, find_images
 from metalswarm.docker.image import image_ids
-from metalswarm.swarm.images import _Push
+from metalswarm.swarm.image_supply.images import _Push
 
 RECORDED = Path(__file__).parents[2] / "recorded" / "images"
 STORES = {name: json.loads((RECORDED / f"{name}.json").read_text()) for name in ("classic", "containerd")}

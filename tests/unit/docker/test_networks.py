@@ -9,7 +9,7 @@ import subprocess
 import pytest
 
 from metalswarm.docker.networks import _SCRIPT, changes_networks, cut_off, parse_routes
-from metalswarm.settings.networks import bridges, free_pools
+from metalswarm.settings.checking.networks import bridges, free_pools
 
 
 def networks(*texts: str) -> list[ipaddress.IPv4Network]:

@@ -10,9 +10,9 @@ import pytest
 
 from metalswarm.docker.repository import choose_repository
 from metalswarm.docker.spec import EngineSpec
-from metalswarm.settings.boot_model import SYSTEMS
 from metalswarm.settings.codec import encode
-from metalswarm.settings.docker import DockerSpec
+from metalswarm.settings.models.boot_model import SYSTEMS
+from metalswarm.settings.sections.docker import DockerSpec
 from tests.unit.docs.markdown import CHECKOUT
 from tests.unit.small_fleet import small_fleet
 

@@ -9,7 +9,7 @@ from metalswarm.commands.status.report import NOT_ASKED, Check, FleetStatus, Hos
 from metalswarm.commands.status.stacks import ServiceStatus, StackStatus
 from metalswarm.features.notify.status import NotifyStatus
 from metalswarm.features.schedules.status import ClusterJobs, JobStatus
-from metalswarm.volumes.status import BackupStatus, VolumeStatus
+from metalswarm.volumes.inspecting.status import BackupStatus, VolumeStatus
 
 _HEAD = """\
 # Metrics

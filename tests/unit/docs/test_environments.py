@@ -7,9 +7,9 @@ from pathlib import Path
 
 import yaml
 
-from metalswarm.settings.checks import CONSUL
+from metalswarm.settings.checking.checks import CONSUL
 from metalswarm.settings.load import FLEET_KEY
-from metalswarm.settings.parse import merge
+from metalswarm.settings.reading.parse import merge
 from metalswarm.settings.validate import validate_files
 from tests.unit.docs.markdown import CHECKOUT, Document
 

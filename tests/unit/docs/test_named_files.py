@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm import manual as module
-from metalswarm.manual import manual, settings_page
+from metalswarm.local import manual as module
+from metalswarm.local.manual import manual, settings_page
 from tests.unit.docs.markdown import CHECKOUT
 from tests.unit.sources import parsed
 
@@ -50,7 +50,7 @@ def test_no_text_names_a_file_or_command_of_a_checkout(path: Path) -> None:
     if str(path.relative_to(CHECKOUT)).startswith(ONLY_THERE) or not WORDS.search(path.read_text()):
         return
     found = [f"{path.name}:{line}: {text}" for line, text in texts(path.read_text()) if OF_A_CHECKOUT.search(text)]
-    assert not found, "use metalswarm.manual for pages of the manual:\n" + "\n".join(found)
+    assert not found, "use metalswarm.local.manual for pages of the manual:\n" + "\n".join(found)
 
 
 @pytest.mark.parametrize(

@@ -9,8 +9,8 @@ from pykickstart.parser import KickstartParser
 from pykickstart.version import makeVersion
 
 from metalswarm.host.firewall import needed_ports
-from metalswarm.settings.answers import check_answers
-from metalswarm.settings.installation import Installer
+from metalswarm.settings.checking.answers import check_answers
+from metalswarm.settings.sections.installation import Installer
 from tests.unit.small_fleet import document, small_fleet
 
 DOCS = Path(__file__).parents[3] / "docs"

@@ -9,14 +9,14 @@ from typing import Any
 import pytest
 import yaml
 
-from metalswarm.settings import workloads_model
-from metalswarm.settings.answers import check_cloud_config
-from metalswarm.settings.spec import Deadlines
-from metalswarm.settings.stack_model import (
+from metalswarm.settings.checking.answers import check_cloud_config
+from metalswarm.settings.models import workloads_model
+from metalswarm.settings.models.stack_model import (
     FleetModel,
 )
+from metalswarm.settings.models.workloads_model import WorkloadsModel
+from metalswarm.settings.spec import Deadlines
 from metalswarm.settings.validate import json_schema, validate_files
-from metalswarm.settings.workloads_model import WorkloadsModel
 from tests.unit.docs.markdown import CHECKOUT, documents
 
 HOST_KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIBYWDaj73lhUnC/S10CIBX0xbcPUJ04nxiSPfw2JH+xg"

@@ -17,8 +17,8 @@ from metalswarm.errors import PlanRefused, SettingsError
 from metalswarm.pki.authority import Authority
 from metalswarm.pki.secrets import ClusterSecrets
 from metalswarm.pki.seed_traces import SeedTraces
-from metalswarm.settings.seeds import rotation_number
-from metalswarm.settings.swarm import Identity
+from metalswarm.settings.secrets.seeds import rotation_number
+from metalswarm.settings.sections.swarm import Identity
 from tests.unit.small_fleet import document, write_inventory
 
 A, B, C = (bytes([number]) * 32 for number in (1, 2, 3))

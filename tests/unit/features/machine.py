@@ -27,7 +27,7 @@ from metalswarm.features.network.plan import FILE
 from metalswarm.features.private_network import files as tunnel
 from metalswarm.host.script import HostScript
 from metalswarm.host.spec import ReadyResult, ReadyStatus
-from metalswarm.settings.ssh_login import SshLogin
+from metalswarm.settings.secrets.ssh_login import SshLogin
 from metalswarm.ssh.session import Completed
 
 SWAPPINESS, ZONE, TIMER = "/proc/sys/vm/swappiness", "/etc/timezone", "/etc/timer-runs"

@@ -20,9 +20,9 @@ from metalswarm.features.notify.faults import backup_fault
 from metalswarm.features.status import ClusterView
 from metalswarm.parallel import in_background
 from metalswarm.ssh.process import Completed
-from metalswarm.volumes import repositories, repository_faults
-from metalswarm.volumes.repository_faults import cure_at_url, showing_lock_waits
-from metalswarm.volumes.status import VolumeStatus
+from metalswarm.volumes.backups import repositories, repository_faults
+from metalswarm.volumes.backups.repository_faults import cure_at_url, showing_lock_waits
+from metalswarm.volumes.inspecting.status import VolumeStatus
 from metalswarm.wait import Run
 from tests.unit.features.test_backup_scripts import PLACE, VOLUME, Host, password
 from tests.unit.features.test_backup_scripts import empty_repository as empty_repository

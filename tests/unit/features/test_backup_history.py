@@ -12,10 +12,10 @@ from metalswarm.features.backups.history_plan import lacking, plan_fill
 from metalswarm.features.backups.programs import check_version
 from metalswarm.features.backups.status import compare_backups
 from metalswarm.runtime.server.unfinished import Unfinished
-from metalswarm.settings.feature_ports import FeaturePort, feature_ports
-from metalswarm.settings.volume_backups import VolumeBackups
-from metalswarm.volumes.snapshots import Catalog, Snapshot
-from metalswarm.volumes.status import VolumeStatus
+from metalswarm.settings.models.feature_ports import FeaturePort, feature_ports
+from metalswarm.settings.sections.volume_backups import VolumeBackups
+from metalswarm.volumes.decisions.snapshots import Catalog, Snapshot
+from metalswarm.volumes.inspecting.status import VolumeStatus
 from tests.unit.features.test_backup_scripts import PLACE, VOLUME, empty_repository, host, password  # noqa: F401
 from tests.unit.features.test_backups import fleet_with
 

@@ -16,9 +16,9 @@ from metalswarm.features.backups.foreign import foreign_repository
 from metalswarm.features.backups.plan import FEATURE
 from metalswarm.features.backups.status import ClusterBackups, compare_backups
 from metalswarm.runtime.server.unfinished import Unfinished
-from metalswarm.volumes.restore_plan import backup_at, backup_from
-from metalswarm.volumes.snapshots import Catalog, Snapshot
-from metalswarm.volumes.status import VolumeStatus
+from metalswarm.volumes.decisions.snapshots import Catalog, Snapshot
+from metalswarm.volumes.inspecting.status import VolumeStatus
+from metalswarm.volumes.restoring.restore_plan import backup_at, backup_from
 from tests.unit.features.test_backup_history import backups_to
 from tests.unit.features.test_backup_scripts import PLACE, VOLUME, Host, password
 from tests.unit.features.test_backup_scripts import empty_repository as empty_repository  # a fixture

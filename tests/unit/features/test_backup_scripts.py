@@ -16,10 +16,10 @@ from metalswarm.features.backups.files import render_files
 from metalswarm.features.backups.keys import repository_password
 from metalswarm.features.backups.login import Login
 from metalswarm.features.backups.status import compare_backups
-from metalswarm.settings.volume_backups import BackupRole, VolumeBackups
-from metalswarm.volumes import repositories
-from metalswarm.volumes.snapshots import Catalog, Snapshot, read_snapshots
-from metalswarm.volumes.status import BackupStatus, VolumeStatus
+from metalswarm.settings.sections.volume_backups import BackupRole, VolumeBackups
+from metalswarm.volumes.backups import repositories
+from metalswarm.volumes.decisions.snapshots import Catalog, Snapshot, read_snapshots
+from metalswarm.volumes.inspecting.status import BackupStatus, VolumeStatus
 from tests.unit.features.test_notify import watch as watch
 from tests.unit.features.test_notify import webhook as webhook
 from tests.unit.features.timer_world import world as world

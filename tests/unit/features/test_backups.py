@@ -12,17 +12,17 @@ import pytest
 from metalswarm.commands.status.prometheus import format_metrics
 from metalswarm.commands.status.report import FleetStatus
 from metalswarm.components.internal.inputs import read_secrets
-from metalswarm.compose.checks import check_stacks
+from metalswarm.compose.checking.checks import check_stacks
 from metalswarm.compose.source import Source
 from metalswarm.errors import SettingsError
 from metalswarm.features.backups.files import render_files
 from metalswarm.features.backups.login import Login, read_login
 from metalswarm.features.backups.plan import FEATURE
 from metalswarm.features.backups.status import ClusterBackups, compare_backups
-from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.problems import Problems
-from metalswarm.volumes.snapshots import Catalog, Snapshot
-from metalswarm.volumes.status import BackupStatus, VolumeState, VolumeStatus
+from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.volumes.decisions.snapshots import Catalog, Snapshot
+from metalswarm.volumes.inspecting.status import BackupStatus, VolumeState, VolumeStatus
 from tests.unit.docs.markdown import CHECKOUT
 from tests.unit.small_fleet import document, small_fleet
 

@@ -11,8 +11,8 @@ from metalswarm.errors import HostError, HostFault, MetalError
 from metalswarm.features.contract import Member
 from metalswarm.features.firewall import members
 from metalswarm.host import firewall
-from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.load import load_fleet
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.wait import Run
 from tests.unit.small_fleet import OWNER, document
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from metalswarm.compose.changes import StacksUpdate
-from metalswarm.compose.checks import check_stacks
-from metalswarm.compose.plan import plan_stack
+from metalswarm.compose.checking.checks import check_stacks
+from metalswarm.compose.previews.changes import StacksUpdate
+from metalswarm.compose.previews.plan import plan_stack
 from metalswarm.compose.source import Source
 from metalswarm.features.firewall.plan import FEATURE
 from metalswarm.settings.load import load_fleet

@@ -7,9 +7,9 @@ from types import SimpleNamespace
 import pytest
 from pulumi.output import Unknown
 
-from metalswarm.compose.changes import StacksUpdate
 from metalswarm.compose.normal_form import normalise_here
 from metalswarm.compose.prepare import prepare_stacks
+from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.docker.spec import EngineSpec
 from metalswarm.errors import SettingsError
 from metalswarm.features.firewall.plan import FEATURE as FIREWALL

@@ -22,7 +22,7 @@ from metalswarm.rollout.note import DrainNote, read_drain, write_drain
 from metalswarm.runtime.provider import partial
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.server.unfinished import Unfinished
-from metalswarm.settings.saved_secrets import OURS
+from metalswarm.settings.secrets.saved_secrets import OURS
 from tests.unit.features.machine import ZONE
 from tests.unit.features.test_contract import pool
 from tests.unit.small_fleet import OWNER

@@ -9,13 +9,13 @@ from pathlib import Path
 import pytest
 
 from metalswarm.cluster.rollout_state.disrupt import DRAINED_NOTE
-from metalswarm.compose.volumes import VOLUME_LABEL, with_volumes
+from metalswarm.compose.services.volumes import VOLUME_LABEL, with_volumes
 from metalswarm.features.notify import tick
 from metalswarm.features.notify.plan import PROGRAM
 from metalswarm.features.notify.tick import MEMORY, SETTINGS, Settings, Tick
 from metalswarm.features.notify.webhook import post
 from metalswarm.settings.codec import encode
-from metalswarm.volumes.backup_paths import STATE
+from metalswarm.volumes.backups.backup_paths import STATE
 from metalswarm.volumes.spec import Binding
 from tests.unit.features.timer_world import world as world
 from tests.webhook import Webhook

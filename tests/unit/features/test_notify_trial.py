@@ -26,7 +26,7 @@ def posting(request, webhook, monkeypatch):
     monkeypatch.setattr(Machine, "posts_messages", True)
     monkeypatch.setenv("no_proxy", "*")
     request.getfixturevalue("stack")
-    monkeypatch.setattr("metalswarm.settings.credentials.Credentials.secret", lambda *_: webhook.url)
+    monkeypatch.setattr("metalswarm.settings.secrets.credentials.Credentials.secret", lambda *_: webhook.url)
 
 
 def try_on(machine, spec=SPEC):

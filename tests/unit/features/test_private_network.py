@@ -21,10 +21,10 @@ from metalswarm.features.private_network import peers
 from metalswarm.features.private_network.files import SCRIPT, Survey
 from metalswarm.features.private_network.plan import FEATURE, objections
 from metalswarm.features.private_network.status import MeshStatus
-from metalswarm.settings.checks import CONSUL
-from metalswarm.settings.credentials import Credentials
-from metalswarm.settings.initial import first_fleet
+from metalswarm.settings.checking.checks import CONSUL
 from metalswarm.settings.load import load_fleet
+from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.settings.writing.initial import first_fleet
 from metalswarm.wait import Run
 
 HOSTS = {"a": "203.0.113.1", "b": "198.51.100.7", "c": "2001:db8::9"}

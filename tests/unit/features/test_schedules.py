@@ -15,10 +15,10 @@ from metalswarm.deployment.drift import digest_service
 from metalswarm.features.schedules.plan import PROGRAM
 from metalswarm.features.schedules.tick import tick
 from metalswarm.features.timers.engine import Engine
-from metalswarm.swarm import scheduled
-from metalswarm.swarm.listing import service_of, task_of
-from metalswarm.swarm.scheduled import _pause
-from metalswarm.swarm.service_state import Phase, examine_service
+from metalswarm.swarm.supervision import scheduled
+from metalswarm.swarm.supervision.scheduled import _pause
+from metalswarm.swarm.tasks.listing import service_of, task_of
+from metalswarm.swarm.tasks.service_state import Phase, examine_service
 from tests.unit.features.timer_world import MIDNIGHT
 from tests.unit.features.timer_world import world as world
 

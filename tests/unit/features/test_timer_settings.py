@@ -10,14 +10,14 @@ import yaml
 from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
 from metalswarm.commands.status.prometheus import format_metrics
 from metalswarm.commands.status.report import FleetStatus
-from metalswarm.compose.translation import translate
+from metalswarm.compose.translating.translation import translate
 from metalswarm.errors import SettingsError
 from metalswarm.features.notify.plan import PROGRAM as NOTIFY
 from metalswarm.features.notify.status import NotifyStatus
 from metalswarm.features.schedules.plan import PROGRAM as SCHEDULES
 from metalswarm.features.schedules.status import ClusterJobs, JobStatus
 from metalswarm.features.timer_inputs import has_schedules, with_timers
-from metalswarm.settings.credentials import Credentials, secret_names
+from metalswarm.settings.secrets.credentials import Credentials, secret_names
 from tests.lab.scenario import patched
 from tests.unit.compose.test_changes import lines, prepared
 from tests.unit.compose.test_prepare import with_docker

@@ -9,7 +9,7 @@ import pytest
 from metalswarm.context import Context
 from metalswarm.errors import PlanRefused
 from metalswarm.host.address import find_wrong_address, refuse_wrong_address
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.ssh.pool import SshPool
 from metalswarm.wait import Run
 from tests.unit.host.namespaces import two_hosts

@@ -20,7 +20,7 @@ from metalswarm.host.firewall import (
     open_advice,
     open_command,
 )
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.wait import Run
 from tests.unit.host.namespaces import Host, two_hosts
 from tests.unit.small_fleet import document, small_fleet

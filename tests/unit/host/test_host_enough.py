@@ -13,7 +13,7 @@ from metalswarm.errors import HostError, HostFault
 from metalswarm.host.facts import FileSystem, Skew
 from metalswarm.host.plan import shortfalls
 from metalswarm.host.ready import check_enough
-from metalswarm.settings.requirements import Expectations
+from metalswarm.settings.sections.requirements import Expectations
 from metalswarm.settings.spec import Deadlines
 from metalswarm.wait import Run
 from tests.unit.host.test_host_plan import FACTS, SPEC

@@ -7,7 +7,7 @@ import pytest
 from metalswarm.host.facts import Disk, Facts, FileSystem, Nic, Skew
 from metalswarm.host.plan import hardware, requirements, shortfalls
 from metalswarm.host.spec import ReadySpec
-from metalswarm.settings.requirements import Amount, DiskKind, DiskSpec, Expectations, NicSpec
+from metalswarm.settings.sections.requirements import Amount, DiskKind, DiskSpec, Expectations, NicSpec
 
 GB = 10**9
 NVME = Disk("nvme0n1", 960_197_124_096, DiskKind.NVME, "SAMSUNG MZQL2960", ("nvme-eui.36", "wwn-0x50"))

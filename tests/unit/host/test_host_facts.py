@@ -10,7 +10,7 @@ from metalswarm.host import hardware
 from metalswarm.host.facts import _SCRIPT, Disk, FileSystem, Nic, parse_facts
 from metalswarm.host.plan import check_identity, degraded
 from metalswarm.host.spec import ReadySpec
-from metalswarm.settings.requirements import DiskKind
+from metalswarm.settings.sections.requirements import DiskKind
 from tests.waiting import wait_for
 
 SERVER = """machine_id=0123456789abcdef0123456789abcdef

@@ -10,7 +10,7 @@ import pytest
 from metalswarm.context import Context
 from metalswarm.errors import Cancelled, HostError, HostFault
 from metalswarm.host.job import Job, run_local_job
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.wait import Run
 from tests.unit.small_fleet import small_fleet
 from tests.waiting import gone, wait_for

@@ -17,8 +17,8 @@ from metalswarm.features.network.trial import NetworkChange, change_network
 from metalswarm.features.network.uplink import answering
 from metalswarm.host.network_plan import network_document
 from metalswarm.settings.access import Access
-from metalswarm.settings.credentials import Credentials
-from metalswarm.settings.layout import Ipv6Spec, NetworkSpec, Route, VlanSpec
+from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.settings.sections.layout import Ipv6Spec, NetworkSpec, Route, VlanSpec
 from metalswarm.ssh.session import Completed
 from metalswarm.wait import Run
 from tests.unit.small_fleet import small_fleet

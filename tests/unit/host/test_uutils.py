@@ -10,7 +10,7 @@ from tests.unit.volumes import test_volume_scripts as volume_scripts
 from tools.uutils import uutils
 
 pytestmark = pytest.mark.full
-COVERS = ("metalswarm/features/backups", "metalswarm/volumes/volume.sh")
+COVERS = ("metalswarm/features/backups", "metalswarm/volumes/stock/volume.sh")
 
 backups, volumes = host, volume_scripts.host
 

@@ -23,7 +23,7 @@ from metalswarm.bmc.interface import BootTarget, Power, restoring
 from metalswarm.bmc.pool import BmcPool
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress, BmcProtocol
-from metalswarm.settings.credentials import BmcLogin
+from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.settings.spec import PowerRestore
 from metalswarm.wait import Run
 from tests.waiting import wait_for

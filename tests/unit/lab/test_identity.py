@@ -8,7 +8,7 @@ from lab.bmc.service import _guid
 from lab.machine.emulator import identity_of
 from lab.spec import LabSpec
 from metalswarm.bmc.ipmi.commands import likely_uuid
-from metalswarm.settings.requirements import same_uuid
+from metalswarm.settings.sections.requirements import same_uuid
 
 
 @pytest.mark.parametrize(("bios", "uefi"), [(1, 0), (0, 1)])

@@ -10,7 +10,7 @@ from lab.faults.rules import Action, Rule
 from metalswarm.bmc.interface import Power
 from metalswarm.bmc.pool import BmcPool
 from metalswarm.settings.access import BmcAddress, BmcProtocol
-from metalswarm.settings.credentials import BmcLogin
+from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Run
 
 USER, PASSWORD = "admin", "s3cret-of-test"

@@ -9,7 +9,7 @@ import pytest
 from metalswarm.context import Context
 from metalswarm.machine import boot, lifecycle, power, reports
 from metalswarm.machine.records import HostRecords
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import Deadlines, DockerSpec, Fleet, Limits, ReadyFloors
 from metalswarm.wait import Run
 from tests.unit.machine.machine import OWNER, Machine, Pools

@@ -13,7 +13,7 @@ from metalswarm.bmc.interface import Power
 from metalswarm.context import Context, FencedHost, Fencing
 from metalswarm.errors import BmcError, BmcFault, HostError, HostFault, PlanRefused
 from metalswarm.machine.fencing import connect_or_fence, fence_evicted
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.wait import Run
 from tests.unit.machine.machine import GUID, Machine
 from tests.unit.small_fleet import small_fleet

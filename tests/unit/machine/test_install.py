@@ -21,7 +21,7 @@ from metalswarm.netboot import boot_host
 from metalswarm.netboot.server.dhcp import DhcpRequest, Sender
 from metalswarm.settings.access import Access
 from metalswarm.settings.codec import encode
-from metalswarm.settings.installation import BootSpec, InstallSpec
+from metalswarm.settings.sections.installation import BootSpec, InstallSpec
 from metalswarm.settings.spec import PowerState
 from tests.unit.machine.machine import ACCESS, Machine, marker, spec
 from tests.unit.machine.test_life import READY

@@ -27,7 +27,7 @@ from metalswarm.netboot.kexec import tunnel
 from metalswarm.rollout.disks import Erased, describe_disks
 from metalswarm.rollout.leavers import find_leavers
 from metalswarm.rollout.unfinished import Built
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import OnLeave
 from metalswarm.ssh.pool import SshPool
 from metalswarm.ssh.process import Completed

@@ -10,8 +10,8 @@ import pytest
 
 from metalswarm.netboot.server.answers import boot_script, machine_script, parse_machine, prove
 from metalswarm.netboot.task import InstallTask
-from metalswarm.settings.installation import Installer, System
-from metalswarm.settings.requirements import Amount, DiskKind, DiskSpec
+from metalswarm.settings.sections.installation import Installer, System
+from metalswarm.settings.sections.requirements import Amount, DiskKind, DiskSpec
 
 MAC = "52:54:00:00:00:01"
 IMAGE = System("https://files/a.qcow2", "sha256:0")

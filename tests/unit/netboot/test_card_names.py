@@ -5,8 +5,8 @@ import pytest
 from metalswarm.host.hardware import Nic
 from metalswarm.host.network_plan import choose_cards, kept_cards
 from metalswarm.netboot.server.machine import parse_machine
-from metalswarm.settings.layout import NetworkSpec
-from metalswarm.settings.requirements import Amount, NicSpec
+from metalswarm.settings.sections.layout import NetworkSpec
+from metalswarm.settings.sections.requirements import Amount, NicSpec
 
 REPORT = """\
 nic=eno1|card|1000|aa

@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from metalswarm.netboot.server.machine import parse_machine
-from metalswarm.settings.layout import StorageSpec
-from metalswarm.settings.requirements import Amount, DiskKind, DiskSpec
+from metalswarm.settings.sections.layout import StorageSpec
+from metalswarm.settings.sections.requirements import Amount, DiskKind, DiskSpec
 from tests.unit.netboot.test_drivers import SCRIPT
 from tests.unit.netboot.test_layout import CARDS, DISKS, IMAGE, STORAGE, script
 

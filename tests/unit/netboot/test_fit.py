@@ -11,8 +11,8 @@ from metalswarm.netboot.server.fit import lacks
 from metalswarm.netboot.server.image import DiskImage, Drivers, Release
 from metalswarm.netboot.server.packages import choose_sources
 from metalswarm.netboot.task import InstallTask
-from metalswarm.settings.installation import System
-from metalswarm.settings.requirements import DiskSpec
+from metalswarm.settings.sections.installation import System
+from metalswarm.settings.sections.requirements import DiskSpec
 
 MAC = "52:54:00:00:00:01"
 # With the controller of its disk behind Intel's VMD, and a card that has loaded firmware.

@@ -16,9 +16,9 @@ from metalswarm.netboot.server.task_archive import RamLink
 from metalswarm.netboot.task import InstallTask
 from metalswarm.settings.access import Access
 from metalswarm.settings.codec import encode
-from metalswarm.settings.installation import System
-from metalswarm.settings.layout import Bond, NetworkSpec, Route, StorageSpec
-from metalswarm.settings.requirements import Amount, DiskKind, DiskSpec, NicSpec
+from metalswarm.settings.sections.installation import System
+from metalswarm.settings.sections.layout import Bond, NetworkSpec, Route, StorageSpec
+from metalswarm.settings.sections.requirements import Amount, DiskKind, DiskSpec, NicSpec
 from tests.unit.netboot.surveys import ADDRESS, CLIENT, GATEWAY, HARDWARE, MAC, OWN, SECOND, bonded, link, survey
 
 TASK = InstallTask("n1-1", "n1", system=System("https://files/a.qcow2", "sha256:0"))

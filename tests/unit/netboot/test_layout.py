@@ -7,9 +7,9 @@ import pytest
 from metalswarm.netboot.server.answers import grub_script, machine_script, parse_machine
 from metalswarm.netboot.server.image import DiskImage, Drivers, Release
 from metalswarm.netboot.task import InstallTask
-from metalswarm.settings.installation import System
-from metalswarm.settings.layout import Bond, LinkSpec, NetworkSpec, StorageSpec
-from metalswarm.settings.requirements import Amount, DiskKind, DiskSpec, NicSpec
+from metalswarm.settings.sections.installation import System
+from metalswarm.settings.sections.layout import Bond, LinkSpec, NetworkSpec, StorageSpec
+from metalswarm.settings.sections.requirements import Amount, DiskKind, DiskSpec, NicSpec
 
 FIRST, SECOND = "52:54:00:00:00:02", "52:54:00:00:00:01"
 DISKS = "disk=sda|1875385008|0|A\ndisk=sdb|1875385008|0|A\ndisk=sdc|7814037168|1|B\ndisk=nvme0n1|1875385008|0|C\n"

@@ -18,7 +18,7 @@ import pytest
 from metalswarm.netboot.archive import boot_program
 from metalswarm.netboot.server.dhcp import DhcpRequest, Sender
 from metalswarm.settings.codec import decode, encode
-from metalswarm.settings.installation import BootSpec, Dhcp
+from metalswarm.settings.sections.installation import BootSpec, Dhcp
 from tests.waiting import wait_for
 
 pytestmark = pytest.mark.skipif(

@@ -9,7 +9,7 @@ import pytest
 from metalswarm.netboot.progress import BootSigns, explain
 from metalswarm.netboot.server.dhcp import DhcpRequest, Sender
 from metalswarm.settings.access import Access
-from metalswarm.settings.installation import BootSpec, Dhcp
+from metalswarm.settings.sections.installation import BootSpec, Dhcp
 
 MAC, OTHER, NEIGHBOUR = "52:54:00:00:00:01", "52:54:00:00:00:02", "52:54:00:00:00:03"
 FIREWALL = "allow ports 67, 69 and 4011/udp and 8067/tcp at eno2 in the firewall of bastion1"

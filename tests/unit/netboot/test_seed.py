@@ -12,7 +12,7 @@ from metalswarm.netboot.seed import answers, network_config, user_data
 from metalswarm.netboot.server.answers import answer_file, parse_machine
 from metalswarm.netboot.task import InstallTask
 from metalswarm.settings.access import Access
-from metalswarm.settings.installation import BootSpec, Dhcp, Installer, System
+from metalswarm.settings.sections.installation import BootSpec, Dhcp, Installer, System
 
 OPS = Access("n1", "10.0.0.11", user="ops")
 

@@ -29,7 +29,7 @@ from metalswarm.netboot.server.image import DiskImage
 from metalswarm.netboot.server.prepare import _check_disk, _published_digest, _unpacker
 from metalswarm.netboot.task import ARMED_SECONDS, InstallTask
 from metalswarm.settings.codec import encode
-from metalswarm.settings.installation import BootSpec, Dhcp, System
+from metalswarm.settings.sections.installation import BootSpec, Dhcp, System
 
 MAC, OTHER = "52:54:00:00:00:01", "52:54:00:00:00:02"
 IMAGE = System("https://files/a.qcow2", "sha256:0")

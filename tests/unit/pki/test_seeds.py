@@ -14,8 +14,8 @@ from metalswarm.errors import SettingsError
 from metalswarm.pki.authority import Authority, trusted
 from metalswarm.pki.certificates import foreign_namesake
 from metalswarm.pki.secrets import ClusterSecrets
-from metalswarm.settings.credentials import Credentials, secret_names
-from metalswarm.settings.seeds import rotation_number
+from metalswarm.settings.secrets.credentials import Credentials, secret_names
+from metalswarm.settings.secrets.seeds import rotation_number
 from metalswarm.settings.spec import Identity
 from tests.unit.small_fleet import document, small_fleet
 

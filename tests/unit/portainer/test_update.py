@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from metalswarm.portainer.update import data_host
-from metalswarm.swarm.placement import NodeCandidate, Task
+from metalswarm.swarm.tasks.placement import NodeCandidate, Task
 
 NODES = [NodeCandidate(id=f"id{n}", host=f"n{n}", name=f"n{n}", role="worker", open=True) for n in (1, 2)]
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from metalswarm.commands.power.plan import Group, System, describe_outages, owner_objection, quorum_objection
-from metalswarm.swarm.placement import NodeCandidate, Service, Task
+from metalswarm.swarm.tasks.placement import NodeCandidate, Service, Task
 
 RUNS, HUNG, NO_JUMP = System(), System(unread="silent", silent=True), System(unread="its jump host is down")
 

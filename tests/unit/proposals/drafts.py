@@ -11,8 +11,8 @@ import yaml
 from metalswarm.commands.proposals.draft import Draft
 from metalswarm.commands.proposals.servers import Server
 from metalswarm.settings.load import load_fleet
-from metalswarm.settings.parse import read_intent, with_includes
 from metalswarm.settings.problems import Problems
+from metalswarm.settings.reading.parse import read_intent, with_includes
 from metalswarm.settings.spec import Fleet
 from tests.unit.small_fleet import OWNER, document
 

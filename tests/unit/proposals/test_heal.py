@@ -13,8 +13,8 @@ from metalswarm.commands.proposals.heal import heal
 from metalswarm.commands.status.report import Check, FleetStatus, power_check, swarm_check
 from metalswarm.commands.status.stacks import ServiceStatus, StackStatus
 from metalswarm.errors import BmcError, BmcFault, InputError, PlanRefused
-from metalswarm.swarm.shortage import Shortage
-from metalswarm.volumes.status import VolumeStatus
+from metalswarm.swarm.supervision.shortage import Shortage
+from metalswarm.volumes.inspecting.status import VolumeStatus
 from tests.unit.proposals.drafts import after, draft_of, settings
 from tests.unit.report.fleets import status_of
 

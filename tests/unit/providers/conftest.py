@@ -18,9 +18,9 @@ from metalswarm.machine.lifecycle import find_end
 from metalswarm.rollout.system import change_system
 from metalswarm.runtime.command import cli_process
 from metalswarm.runtime.provider.process import process
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import Fleet
-from metalswarm.volumes.update import ClusterVolumes
+from metalswarm.volumes.updating.update import ClusterVolumes
 from tests.unit.small_fleet import document, small_fleet
 
 Act = Callable[..., MagicMock]
@@ -63,7 +63,7 @@ def begin(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, told: Told) -> Callab
     monkeypatch.setattr("metalswarm.features.host.remove_features", create_autospec(remove_features))
     monkeypatch.setattr("metalswarm.machine.lifecycle.find_end", create_autospec(find_end, return_value=""))
     monkeypatch.setattr("metalswarm.machine.observe.is_off", lambda ctx, bmc: False)
-    monkeypatch.setattr("metalswarm.volumes.update.ClusterVolumes", _VOLUMES)
+    monkeypatch.setattr("metalswarm.volumes.updating.update.ClusterVolumes", _VOLUMES)
     _VOLUMES.reset_mock()
 
     def begin(wanted: dict[str, Any] | None = None, **facts: dict[str, Any]) -> Fleet:

@@ -3,9 +3,9 @@ from __future__ import annotations
 import pytest
 
 from metalswarm.providers.boot_service import BootServiceProvider
-from metalswarm.settings.boot_model import SYSTEMS
 from metalswarm.settings.codec import encode
-from metalswarm.settings.installation import BootSpec
+from metalswarm.settings.models.boot_model import SYSTEMS
+from metalswarm.settings.sections.installation import BootSpec
 from tests.unit.providers.wire import arriving
 
 ROCKY = "https://dl.rockylinux.org/pub/rocky/9/images/x86_64"

@@ -15,7 +15,7 @@ SERVICES = {"shop_web": "digest"}
 def test_services_are_awaited_after_a_power_cut_and_only_then(act, begin, told) -> None:
     begin()
     order: list[str] = []
-    act("metalswarm.swarm.gates.wait_formed").side_effect = lambda ctx, cluster: order.append("formed")
+    act("metalswarm.swarm.membership.gates.wait_formed").side_effect = lambda ctx, cluster: order.append("formed")
     act("metalswarm.deployment.deploy.deploy_stacks").side_effect = lambda *given, **how: (
         order.append("deployed") or SERVICES
     )

@@ -14,7 +14,7 @@ from tests.unit.small_fleet import document
 
 BARRIERS = [
     (ConsulFormedProvider(), "metalswarm.consul.formed.wait_formed", "shop/prod/blue/consul"),
-    (SwarmFormedProvider(), "metalswarm.swarm.gates.wait_formed", "shop/prod/blue/swarm"),
+    (SwarmFormedProvider(), "metalswarm.swarm.membership.gates.wait_formed", "shop/prod/blue/swarm"),
     (RingFormedProvider(), "metalswarm.stackengine.ring.wait_formed", "shop/prod/blue/ring"),
 ]
 
@@ -40,9 +40,10 @@ def test_a_barrier_is_made_when_its_layer_stands(act, inputs, link, wait, id_) -
 def test_a_raised_number_of_the_swarm_is_an_update_and_a_number_that_never_was_is_no_input(
     act, fleet, inputs, told
 ) -> None:
-    act("metalswarm.swarm.gates.wait_formed")
+    act("metalswarm.swarm.membership.gates.wait_formed")
     rotate = act(
-        "metalswarm.swarm.maintain.rotate_swarm", "the swarm's old root is trusted until n4 is back or removed"
+        "metalswarm.swarm.supervision.maintain.rotate_swarm",
+        "the swarm's old root is trusted until n4 is back or removed",
     )
     link = SwarmFormedProvider()
     born = link.create(inputs)

@@ -47,7 +47,7 @@ def test_what_the_program_reads_its_settings_with_loads_no_client() -> None:
 
 
 def test_the_secrets_that_a_preview_compares_are_read_without_pydantic() -> None:
-    assert loaded(["metalswarm.settings.credentials", "metalswarm.pki.authority"], ("pydantic",)) == []
+    assert loaded(["metalswarm.settings.secrets.credentials", "metalswarm.pki.authority"], ("pydantic",)) == []
 
 
 def test_the_list_would_find_one() -> None:

@@ -11,7 +11,7 @@ INPUTS = {"owner": OWNER, "cluster": "blue", "workers": {"n2": "n2/g1/swarm", "n
 
 
 def test_only_workers_that_joined_since_are_spread_over(act, fleet) -> None:
-    spread = act("metalswarm.swarm.maintain.rebalance", ())
+    spread = act("metalswarm.swarm.supervision.maintain.rebalance", ())
     outs = arriving(PROVIDER.create(arriving(INPUTS)).outs)
     spread.assert_not_called()
     assert not PROVIDER.diff("x", outs, arriving(INPUTS)).changes

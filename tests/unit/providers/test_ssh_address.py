@@ -13,7 +13,7 @@ from metalswarm.machine.spec import MachineSpec
 from metalswarm.providers.boot_device import machine_spec
 from metalswarm.providers.resource import pinned_access
 from metalswarm.runtime.provider.process import process
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.validate import claimed_twice
 from metalswarm.ssh.pool import SshPool
 from metalswarm.wait import Run

@@ -15,7 +15,7 @@ from metalswarm.providers.swarm_node import SwarmNodeProvider
 from metalswarm.rollout.change import Change
 from metalswarm.runtime.provider.process import process
 from metalswarm.ssh.pool import SshPool
-from metalswarm.swarm import join
+from metalswarm.swarm.membership import join
 from metalswarm.swarm.plan import BirthRecord, LeaveThenJoin, LocalState, Role, decide_join
 from metalswarm.swarm.spec import SILENT, NodeResult, NodeSpec, NodeStatus, wanted_labels
 from metalswarm.swarm.state import Local, View
@@ -36,12 +36,12 @@ def inputs(fleet):
 @pytest.fixture
 def born(act, inputs):
     act("metalswarm.runtime.command.saved_state.read_state", {"deployment": None})
-    act("metalswarm.swarm.join.ensure_node", REPORT)
+    act("metalswarm.swarm.membership.join.ensure_node", REPORT)
     return arriving(PROVIDER.create(inputs).outs)
 
 
 def test_what_was_made_is_what_is_read(act, fleet, inputs) -> None:
-    ensure = act("metalswarm.swarm.join.ensure_node", REPORT)
+    ensure = act("metalswarm.swarm.membership.join.ensure_node", REPORT)
     made = PROVIDER.create(inputs)
     assert made.id == "n1/g1/ready/docker/blue/swarm/blue"
     spec = ensure.call_args.args[1]
@@ -152,9 +152,9 @@ def test_a_node_joins_again_only_if_the_preview_names_it(
     monkeypatch.setattr(join, "OwnEngine", lambda *_: SimpleNamespace(look=lambda: local, error_seconds=0.0))
     monkeypatch.setattr(join._Member, "_look", look)
     monkeypatch.setattr(join._Member, "_step", step)
-    act("metalswarm.swarm.join.read_data_folder")
-    act("metalswarm.swarm.join.refuse_lost_membership")
-    act("metalswarm.swarm.join.observe_move", "advertises 10.77.0.11, wanted 10.88.0.11")
+    act("metalswarm.swarm.membership.join.read_data_folder")
+    act("metalswarm.swarm.membership.join.refuse_lost_membership")
+    act("metalswarm.swarm.membership.join.observe_move", "advertises 10.77.0.11, wanted 10.88.0.11")
     changes: list[Change] = []
     monkeypatch.setattr(process.preview, "note_change", changes.append)
 
@@ -192,7 +192,7 @@ def test_what_is_a_new_membership_and_what_an_update(inputs, born, change, repla
 
 
 def test_it_leaves_in_order_while_its_cluster_is_wanted(act, begin, inputs, born) -> None:
-    remove = act("metalswarm.swarm.leave.ensure_removed")
+    remove = act("metalswarm.swarm.membership.leave.ensure_removed")
     PROVIDER.delete("x", born)
     assert remove.call_args.kwargs == {
         "destroying_cluster": True,
@@ -213,7 +213,7 @@ def test_it_leaves_in_order_while_its_cluster_is_wanted(act, begin, inputs, born
 
 @pytest.mark.parametrize("more", [{"keep": True}, {"availability": "drain"}])
 def test_what_is_left_out_at_its_default_is_seen_when_it_goes(act, inputs, more) -> None:
-    ensure = act("metalswarm.swarm.join.ensure_node", REPORT)
+    ensure = act("metalswarm.swarm.membership.join.ensure_node", REPORT)
     outs = arriving(PROVIDER.create({**inputs, **more}).outs)
     spec = ensure.call_args.args[1]
     assert (spec.keep, spec.availability) == (more.get("keep", False), more.get("availability", "active"))
@@ -229,13 +229,13 @@ def test_what_its_pool_says_of_a_stuck_drain_is_known_when_it_leaves(act, begin,
     assert (PROVIDER.diff("x", born, said).changes, PROVIDER.diff("x", born, said).replaces) == (True, [])
     outs = arriving(PROVIDER.update("x", born, said).outs)
     assert PROVIDER.diff("x", outs, inputs).changes, "said no more, it must not stay behind"
-    remove = act("metalswarm.swarm.leave.ensure_removed")
+    remove = act("metalswarm.swarm.membership.leave.ensure_removed")
     PROVIDER.delete("x", outs)
     assert remove.call_args.args[1].on_stuck == "force"
 
 
 def test_the_swarm_of_before_is_left_only_where_the_only_manager_joins_anew(act, inputs, born) -> None:
-    ensure = act("metalswarm.swarm.join.ensure_node", REPORT)
+    ensure = act("metalswarm.swarm.membership.join.ensure_node", REPORT)
     PROVIDER.update("x", born, inputs)
     assert ensure.call_args.args[1].former is None
     assert not PROVIDER.diff("x", born, inputs).changes
@@ -250,7 +250,7 @@ def test_the_only_manager_is_given_up_by_name_and_in_a_new_life_only(act, begin,
     wanted = document()
     wanted["clusters"]["blue"]["override"] = ["last"]
     begin(wanted)
-    remove = act("metalswarm.swarm.leave.ensure_removed")
+    remove = act("metalswarm.swarm.membership.leave.ensure_removed")
     PROVIDER.check({}, {**inputs, "host": "n2"})
     PROVIDER.delete("x", {**born, "host": "n1"})
     assert remove.call_args.kwargs["abandon_data"] is False, "it leaves the program"
@@ -267,7 +267,7 @@ def test_where_nothing_is_to_be_changed_nobody_waits_for_a_change(fleet, inputs,
 
 
 def test_only_a_node_of_the_last_update_must_have_its_data(act, inputs, born) -> None:
-    ensure = act("metalswarm.swarm.join.ensure_node", REPORT)
+    ensure = act("metalswarm.swarm.membership.join.ensure_node", REPORT)
     PROVIDER.update("x", born, inputs)
     assert ensure.call_args.args[1].known
     PROVIDER.create(inputs)

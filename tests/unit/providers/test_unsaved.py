@@ -86,7 +86,7 @@ def killed_join(begin, act, end) -> None:
         "metalswarm.docker.engine.ensure_engine",
         EngineResult("20.10", "20.10", "c", "2100-01-01", "a", "tcp://n4:2376"),
     )
-    act("metalswarm.swarm.join.ensure_node", ClusterError("still joining", host="n4"))
+    act("metalswarm.swarm.membership.join.ensure_node", ClusterError("still joining", host="n4"))
     engine = DockerEngineProvider().create(arriving(host_inputs(EngineSpec, fleet, "n4", parent_id=READY)))
     node = arriving(host_inputs(NodeSpec, fleet, "n4", parent_id=engine.id, consul="c"))
     with pytest.raises(Exception, match="still joining"):
@@ -106,7 +106,7 @@ def settings(fleet: Fleet) -> bool:
 @pytest.fixture
 def removals(act) -> dict[str, Any]:
     return {
-        "swarm": act("metalswarm.swarm.leave.ensure_removed"),
+        "swarm": act("metalswarm.swarm.membership.leave.ensure_removed"),
         "docker": act("metalswarm.docker.engine.remove_engine"),
     }
 
@@ -148,7 +148,7 @@ def test_the_first_resource_of_a_spare_host_removes_what_a_killed_run_has_left(k
 
 def test_what_fails_to_leave_is_tried_again_by_the_next_run(killed_join, update, end, act, removals) -> None:
     fleet = update(joined(pooled=False))
-    act("metalswarm.swarm.leave.ensure_removed", ClusterError("does not answer", host="n4"))
+    act("metalswarm.swarm.membership.leave.ensure_removed", ClusterError("does not answer", host="n4"))
     with pytest.raises(ClusterError, match="does not answer"):
         settings(fleet)
     end(killed=False)

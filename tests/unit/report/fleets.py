@@ -13,9 +13,9 @@ import yaml
 from metalswarm.commands.report.facts import Page, page_of
 from metalswarm.commands.status.report import Check, FleetStatus, HostStatus
 from metalswarm.commands.status.stacks import ServiceStatus, StackStatus
+from metalswarm.logs.update_log import Operation
 from metalswarm.settings.load import load_fleet
 from metalswarm.settings.spec import Fleet, PowerState
-from metalswarm.update_log import Operation
 
 __all__ = ["NOW", "fleet_of_size", "page_of_size", "status_of", "update_of"]
 

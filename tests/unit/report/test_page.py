@@ -12,7 +12,7 @@ import pytest
 from metalswarm.commands.report.facts import Health, page_of
 from metalswarm.commands.report.page import render_page
 from metalswarm.commands.status.report import Check
-from metalswarm.volumes.status import BackupStatus, VolumeStatus
+from metalswarm.volumes.inspecting.status import BackupStatus, VolumeStatus
 from tests.unit.report.fleets import NOW, fleet_of_size, page_of_size, status_of, update_of
 
 

@@ -11,7 +11,7 @@ import pytest
 from metalswarm.cluster.fleet_plan import FleetPlan
 from metalswarm.commands.review.quiet_settings import describe_quiet_settings
 from metalswarm.runtime.provider.preview import Preview
-from metalswarm.settings.boot import resolve_systems
+from metalswarm.settings.checking.boot import resolve_systems
 from metalswarm.settings.codec import pack, unpack
 from metalswarm.settings.spec import Fleet
 from tests.unit.small_fleet import document, small_fleet

@@ -11,7 +11,8 @@ import pytest
 from metalswarm.actions import Action, Verb
 from metalswarm.cluster.fleet_plan import FleetPlan
 from metalswarm.commands.review.report import Report
-from metalswarm.compose.changes import StacksUpdate
+from metalswarm.compose.previews.changes import StacksUpdate
+from metalswarm.logs.update_log import UpdateLog, read_log, read_logs
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.providers.docker_stacks import DockerStacksProvider
 from metalswarm.rollout.unfinished import Built, Resource
@@ -19,7 +20,6 @@ from metalswarm.runtime.provider import stack_state
 from metalswarm.runtime.provider.preview import Preview
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.spec import Fleet
-from metalswarm.update_log import UpdateLog, read_log, read_logs
 from tests.lab.actions import differences
 from tests.lab.scenario import patched
 from tests.unit.previewing import preview_of, registered

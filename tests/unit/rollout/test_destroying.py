@@ -10,12 +10,12 @@ import pytest
 from metalswarm.actions import announced
 from metalswarm.cluster.dissolving import SwarmContents
 from metalswarm.cluster.partial import Part
-from metalswarm.compose.volumes import Consumer, pin_of
+from metalswarm.compose.services.volumes import Consumer, pin_of
 from metalswarm.errors import PlanRefused
 from metalswarm.rollout.destroying import Destruction, refuse_unannounced
 from metalswarm.rollout.unfinished import Built, Resource
 from metalswarm.settings.spec import Fleet
-from metalswarm.volumes.known import Known
+from metalswarm.volumes.records.known import Known
 from tests.lab.scenario import patched
 from tests.unit.rollout.test_actions import built, texts
 from tests.unit.rollout.test_summary import three_managers

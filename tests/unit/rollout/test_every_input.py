@@ -15,8 +15,8 @@ from metalswarm.errors import PlanRefused
 from metalswarm.rollout.summary import IMPLIED
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.codec import LOCAL, decode, encode
-from metalswarm.settings.https import HttpsSpec
-from metalswarm.settings.layout import NetworkSpec, VlanSpec
+from metalswarm.settings.sections.https import HttpsSpec
+from metalswarm.settings.sections.layout import NetworkSpec, VlanSpec
 from metalswarm.settings.spec import Fleet
 from tests.lab.scenario import patched
 from tests.unit import previewing

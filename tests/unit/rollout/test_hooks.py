@@ -12,7 +12,7 @@ from metalswarm.rollout import hooks
 from metalswarm.rollout.hooks import end_hook
 from metalswarm.rollout.plan import choose_command, drained_hooks, fingerprint
 from metalswarm.settings.access import Access
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import HookSpec, Moment
 from metalswarm.wait import Run
 from tests.unit.small_fleet import small_fleet

@@ -12,7 +12,7 @@ from metalswarm.cluster.rollout_state.slots import Neighbours, WaveStopped, slot
 from metalswarm.context import Context
 from metalswarm.rollout.reinstall import await_host
 from metalswarm.rollout.slots import await_slot, away_hosts
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.swarm.plan import Role
 from metalswarm.swarm.state import Node, View
 from metalswarm.wait import Pending, Run

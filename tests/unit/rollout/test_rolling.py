@@ -15,7 +15,7 @@ from metalswarm.context import Context
 from metalswarm.rollout import comeback, quorum, rolling
 from metalswarm.rollout.health import NodeHealth
 from metalswarm.rollout.node import RolledNode
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.wait import Pending, Run
 from tests.lab.scenario import patched
 from tests.unit.rollout.test_summary import three_managers

@@ -17,8 +17,8 @@ from metalswarm.consul import leave as consul
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.context import Context
 from metalswarm.locks import cluster_lock
-from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.load import load_fleet
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.stackengine import node as stackengine
 from metalswarm.stackengine.spec import ManagerNodeSpec
 from metalswarm.wait import Pending, Run

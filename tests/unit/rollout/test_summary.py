@@ -12,7 +12,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from metalswarm.cluster.fleet_plan import FleetPlan
-from metalswarm.compose.changes import StacksUpdate
+from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.machine.records import Entry, HostRecords
 from metalswarm.rollout.summary import summarise_fleet
 from metalswarm.runtime.provider.process import process

@@ -11,7 +11,7 @@ from metalswarm.docker.api import EngineSilent
 from metalswarm.errors import ClusterError
 from metalswarm.rollout import health, node, rolling
 from metalswarm.rollout.quorum import Quorum
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.wait import Pending, Run
 from tests.unit.rollout.test_summary import three_managers
 from tests.unit.small_fleet import small_fleet

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from metalswarm.settings.answers import check_answers, check_cloud_config
-from metalswarm.settings.installation import Installer
+from metalswarm.settings.checking.answers import check_answers, check_cloud_config
+from metalswarm.settings.sections.installation import Installer
 
 KICKSTART = """\
 text

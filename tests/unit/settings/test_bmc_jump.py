@@ -11,8 +11,8 @@ import yaml
 from metalswarm.errors import SettingsError
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.settings.codec import decode, encode
-from metalswarm.settings.credentials import secret_names
 from metalswarm.settings.load import load_fleet
+from metalswarm.settings.secrets.credentials import secret_names
 from metalswarm.settings.spec import Fleet
 
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIOMqqnkVzrm0SdG6UOoqKLsabgH5C9okWi0dh2l9GKJl"

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from metalswarm.settings.access import BmcProtocol
-from metalswarm.settings.inventory import bmc_defaults, read_bmc
-from metalswarm.settings.inventory_model import BmcDefaults, HostModel, RackModel
+from metalswarm.settings.models.inventory_model import BmcDefaults, HostModel, RackModel
 from metalswarm.settings.problems import Problems
+from metalswarm.settings.reading.inventory import bmc_defaults, read_bmc
 
 AUTO = {"protocol": "auto", "port": 6230, "redfish_port": 8443}
 

@@ -13,7 +13,7 @@ from metalswarm.host.spec import ReadySpec
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.settings.access import Access, BmcAddress, BmcProtocol, Jump
 from metalswarm.settings.codec import LOCAL, decode, defaults, encode
-from metalswarm.settings.requirements import Amount, DiskKind, DiskSpec, Expectations, NicSpec
+from metalswarm.settings.sections.requirements import Amount, DiskKind, DiskSpec, Expectations, NicSpec
 from metalswarm.settings.spec import Identity, SwarmSpec
 from metalswarm.stackengine.spec import ManagerNodeSpec
 from metalswarm.swarm.spec import NodeSpec

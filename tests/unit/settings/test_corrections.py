@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from metalswarm.errors import SettingsError
-from metalswarm.settings.checks import CONSUL
+from metalswarm.settings.checking.checks import CONSUL
 from metalswarm.settings.load import load_fleet
 from tests.unit.small_fleet import OWNER, document, write_inventory
 

@@ -13,8 +13,8 @@ import pytest
 import yaml
 
 from metalswarm.errors import SettingsError
-from metalswarm.settings.credentials import SEED_BYTES, BmcLogin, Credentials, secret_names
 from metalswarm.settings.load import load_fleet
+from metalswarm.settings.secrets.credentials import SEED_BYTES, BmcLogin, Credentials, secret_names
 from metalswarm.settings.spec import DockerStackSpec
 
 SECRET = "correct-horse"

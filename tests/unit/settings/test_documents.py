@@ -4,9 +4,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from metalswarm.settings.parse import merge
 from metalswarm.settings.problems import Problems
-from metalswarm.settings.yaml_files import read_yaml
+from metalswarm.settings.reading.parse import merge
+from metalswarm.settings.reading.yaml_files import read_yaml
 
 
 def read(folder: Path, text: str) -> tuple[dict | None, list[str]]:

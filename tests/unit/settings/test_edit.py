@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from metalswarm.errors import SettingsError
-from metalswarm.settings.edit import change_values, has_value
+from metalswarm.settings.writing.edit import change_values, has_value
 
 STACK = """\
 # Für den Schrank im Keller

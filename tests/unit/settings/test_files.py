@@ -10,11 +10,11 @@ from typer.testing import CliRunner
 from metalswarm.cli.schema import app as schema_app
 from metalswarm.cli.validate import app as validate_app
 from metalswarm.errors import SettingsError
-from metalswarm.settings.checks import CONSUL
-from metalswarm.settings.credentials import secret_names, setup_commands
+from metalswarm.settings.checking.checks import CONSUL
 from metalswarm.settings.load import load_fleet, load_stack_file, warn_of_ignored
+from metalswarm.settings.models.stack_model import ReadyModel, resolve_ready
+from metalswarm.settings.secrets.credentials import secret_names, setup_commands
 from metalswarm.settings.spec import Fleet, PowerState, Purpose, ReadyFloors
-from metalswarm.settings.stack_model import ReadyModel, resolve_ready
 from metalswarm.settings.validate import KINDS, json_schema, schema_text
 from tests.demo import demo_fleet
 

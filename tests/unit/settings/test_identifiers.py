@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from metalswarm.errors import SettingsError
-from metalswarm.settings.identifiers import own_serial, own_uuid, same_serial, same_uuid
-from metalswarm.settings.inventory import read_inventory
 from metalswarm.settings.problems import Problems
+from metalswarm.settings.reading.inventory import read_inventory
+from metalswarm.settings.values.identifiers import own_serial, own_uuid, same_serial, same_uuid
 
 UUID = "4c4c4544-0042-4b10-8056-b7c04f4a3132"
 

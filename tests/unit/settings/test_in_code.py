@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from metalswarm.errors import SettingsError
-from metalswarm.settings.in_code import gives_hosts, swarm_document, whole_document
 from metalswarm.settings.load import load_fleet
+from metalswarm.settings.reading.in_code import gives_hosts, swarm_document, whole_document
 from tests.unit.small_fleet import OWNER, document, small_fleet
 
 HOSTS = {f"n{i}": {"address": f"10.0.0.{i}", "bmc": f"10.9.0.{i}"} for i in (1, 2)}

@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 from metalswarm.errors import SettingsError
-from metalswarm.settings.inventory import MOST_HOSTS, read_inventory
 from metalswarm.settings.problems import Problems
-from metalswarm.settings.yaml_files import read_yaml
+from metalswarm.settings.reading.inventory import MOST_HOSTS, read_inventory
+from metalswarm.settings.reading.yaml_files import read_yaml
 
 
 def entries(count, **more):

@@ -9,8 +9,8 @@ import yaml
 from metalswarm.errors import SettingsError
 from metalswarm.host.hardware import Nic
 from metalswarm.host.network_plan import choose_cards, network_document
+from metalswarm.settings.checking.networks import network_conflicts
 from metalswarm.settings.codec import encode
-from metalswarm.settings.networks import network_conflicts
 from metalswarm.settings.validate import validate_files
 from tests.lab.scenario import patched
 from tests.unit import previewing

@@ -10,8 +10,8 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from metalswarm.settings.problems import Problems
-from metalswarm.settings.render import scalar, schema_comment, settings_text
-from metalswarm.settings.yaml_files import read_yaml
+from metalswarm.settings.reading.yaml_files import read_yaml
+from metalswarm.settings.writing.render import scalar, schema_comment, settings_text
 
 
 @pytest.mark.parametrize("text", ["r1-01", "10.77.1.11", "172.30.0.0/16", "1.15.4", "20.10.24+dfsg1", "docker.io"])

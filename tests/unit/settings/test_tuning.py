@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm.settings.tuning import PROFILES, TuningModel, tuning_hook
+from metalswarm.settings.models.tuning import PROFILES, TuningModel, tuning_hook
 
 BACKLOG, GOVERNOR = "proc/sys/net/core/somaxconn", "sys/devices/system/cpu/cpu{}/cpufreq/scaling_governor"
 HUGE_PAGES = "sys/kernel/mm/transparent_hugepage/enabled"

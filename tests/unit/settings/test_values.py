@@ -3,7 +3,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from pydantic import TypeAdapter, ValidationError
 
-from metalswarm.settings.fields import (
+from metalswarm.settings.values.fields import (
     Address,
     Duration,
     Endpoint,

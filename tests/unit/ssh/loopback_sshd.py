@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from metalswarm.settings.access import Access, Jump
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from tests.waiting import wait_for
 
 SSHD = shutil.which("sshd", path="/usr/sbin:/usr/local/sbin:/usr/bin")

@@ -16,7 +16,7 @@ from metalswarm.docker.config import check_tls
 from metalswarm.docker.spec import TLS_PORT
 from metalswarm.errors import HostError, HostFault
 from metalswarm.pki.authority import Authority
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.ssh.forwarding import ForwardingForbidden
 from metalswarm.ssh.pool import SshPool
 from metalswarm.wait import Run

@@ -14,7 +14,7 @@ from metalswarm.docker.image_copy import copy_images
 from metalswarm.errors import HostError
 from metalswarm.ssh.key_file import NoKeyFile, find_key_file
 from metalswarm.ssh.temporary_key import TemporaryKey
-from metalswarm.volumes.transfer import Paths, Transfer, end_transfer
+from metalswarm.volumes.stock.transfer import Paths, Transfer, end_transfer
 from tests.unit.ssh.loopback_sshd import Sshd, need_sshd
 from tests.unit.ssh.test_forwarding import cluster_of
 from tests.waiting import wait_for

@@ -6,7 +6,7 @@ import pytest
 
 from metalswarm.errors import HostError, HostFault
 from metalswarm.project.setup.ssh import choose_key
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.ssh.keys import authorized_keys
 from metalswarm.ssh.openssh import openssh
 from metalswarm.ssh.pool import SshPool

@@ -10,7 +10,7 @@ import pytest
 from metalswarm.errors import HostError
 from metalswarm.host import lock
 from metalswarm.host.lock import Busy, try_lock
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.ssh.pool import SshPool
 from metalswarm.wait import Run
 from tests.waiting import wait_for

@@ -12,7 +12,7 @@ import pytest
 
 from metalswarm.errors import Cancelled, HostError, HostFault
 from metalswarm.settings.access import Jump
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.ssh import connection as connection
 from metalswarm.ssh.connection import fingerprint
 from metalswarm.ssh.pool import SshPool

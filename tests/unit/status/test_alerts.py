@@ -15,8 +15,8 @@ from metalswarm.commands.status.prometheus import format_metrics
 from metalswarm.commands.status.report import FleetStatus
 from metalswarm.commands.status.stacks import Problem, ServiceStatus, StackStatus
 from metalswarm.features.backups.status import ClusterBackups, compare_backups
-from metalswarm.volumes.snapshots import Catalog, Snapshot
-from metalswarm.volumes.status import VolumeStatus
+from metalswarm.volumes.decisions.snapshots import Catalog, Snapshot
+from metalswarm.volumes.inspecting.status import VolumeStatus
 from tests.unit.docs.markdown import CHECKOUT
 from tools.promtool import promtool
 

@@ -14,7 +14,7 @@ from metalswarm.features.host import observe_features
 from metalswarm.features.plan import configured
 from metalswarm.host.script import HostScript
 from metalswarm.host.spec import ReadyStatus
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.wait import Pending, Run, wait_until
 from tests.unit.features.test_floating import fleet
 

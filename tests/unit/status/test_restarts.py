@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 
 from metalswarm.commands.status.stacks import ServiceStatus, SwarmServices, compare_stacks
-from metalswarm.swarm.listing import sortable
-from metalswarm.swarm.placement import Task
-from metalswarm.swarm.service_state import Phase, examine_service
+from metalswarm.swarm.tasks.listing import sortable
+from metalswarm.swarm.tasks.placement import Task
+from metalswarm.swarm.tasks.service_state import Phase, examine_service
 from tests.unit.status.test_stacks import NODES, service
 
 START = datetime(2026, 12, 23, 18, tzinfo=UTC)

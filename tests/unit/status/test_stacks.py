@@ -12,9 +12,9 @@ from metalswarm.commands.status.last_update import DeployedService
 from metalswarm.commands.status.stacks import StackStatus, SwarmServices, compare_stacks
 from metalswarm.deployment.drift import digest_services
 from metalswarm.settings.spec import HostSpec
-from metalswarm.swarm.advice import settings_of
-from metalswarm.swarm.listing import task_of
-from metalswarm.swarm.placement import NodeCandidate
+from metalswarm.swarm.supervision.advice import settings_of
+from metalswarm.swarm.tasks.listing import task_of
+from metalswarm.swarm.tasks.placement import NodeCandidate
 from tests.unit.small_fleet import document, small_fleet
 
 SEED = b"seed"

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from metalswarm.commands.status.timeline import Phase, follow_hosts, longest_path, usual_seconds, what_took_longest
+from metalswarm.logs.update_log import Operation
 from metalswarm.settings.spec import Fleet
-from metalswarm.update_log import Operation
 from tests.unit.small_fleet import small_fleet
 
 USUAL = {

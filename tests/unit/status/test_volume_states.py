@@ -8,14 +8,14 @@ import pytest
 
 from metalswarm.cli.status import _print
 from metalswarm.commands.status.report import FleetStatus
-from metalswarm.compose.volumes import Consumer, with_volumes
-from metalswarm.settings.limits import Limits
-from metalswarm.volumes.doubts import Doubt
-from metalswarm.volumes.locate import Evidence, locate
-from metalswarm.volumes.observe import Seen
-from metalswarm.volumes.review import Review
+from metalswarm.compose.services.volumes import Consumer, with_volumes
+from metalswarm.settings.sections.limits import Limits
+from metalswarm.volumes.decisions.doubts import Doubt
+from metalswarm.volumes.decisions.locate import Evidence, locate
+from metalswarm.volumes.inspecting.review import Review
+from metalswarm.volumes.inspecting.status import compare_volumes
+from metalswarm.volumes.records.observe import Seen
 from metalswarm.volumes.spec import Binding, Group
-from metalswarm.volumes.status import compare_volumes
 from tests.unit.volumes.census_text import census_of
 
 DB = Consumer("db", volumes=("data",), written=("data",))

@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from metalswarm.compose.names import BUILT_LABEL, FOR_HOSTS
-from metalswarm.swarm.advice import SwarmServices, advise, settings_of
-from metalswarm.swarm.placement import NodeCandidate
+from metalswarm.compose.syntax.names import BUILT_LABEL, FOR_HOSTS
+from metalswarm.swarm.supervision.advice import SwarmServices, advise, settings_of
+from metalswarm.swarm.tasks.placement import NodeCandidate
 from tests.unit.small_fleet import document, small_fleet
 
 

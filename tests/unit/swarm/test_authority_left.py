@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from metalswarm.swarm.maintain import authority_left
+from metalswarm.swarm.supervision.maintain import authority_left
 from metalswarm.wait import Pending
 
 

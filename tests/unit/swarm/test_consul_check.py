@@ -11,7 +11,7 @@ from metalswarm.consul.plan import Voters
 from metalswarm.rollout import health as rollout
 from metalswarm.rollout.health import NodeHealth
 from metalswarm.settings.spec import SwarmSpec
-from metalswarm.swarm import join
+from metalswarm.swarm.membership import join
 from metalswarm.swarm.plan import LocalState, Role
 from metalswarm.swarm.spec import NodeResult, NodeSpec
 from metalswarm.swarm.state import Local, View

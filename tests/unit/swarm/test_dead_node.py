@@ -7,7 +7,7 @@ import pytest
 from metalswarm.docker.api import EngineUnready
 from metalswarm.errors import ClusterError
 from metalswarm.settings.spec import Deadlines
-from metalswarm.swarm.nodes import await_down, prune
+from metalswarm.swarm.membership.nodes import await_down, prune
 from metalswarm.wait import Run
 
 

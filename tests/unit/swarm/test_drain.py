@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from metalswarm.settings.spec import OnStuck
-from metalswarm.swarm.drain import WorkLeft, await_empty, await_whole
-from metalswarm.swarm.placement import (
+from metalswarm.swarm.membership.drain import WorkLeft, await_empty, await_whole
+from metalswarm.swarm.tasks.placement import (
     NodeCandidate,
     Service,
     Stuck,

@@ -11,7 +11,7 @@ import pytest
 from metalswarm.docker.api import EngineRefused
 from metalswarm.errors import ClusterError
 from metalswarm.settings.spec import Deadlines
-from metalswarm.swarm import maintain
+from metalswarm.swarm.supervision import maintain
 from metalswarm.wait import Run
 
 

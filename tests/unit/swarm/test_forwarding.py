@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from metalswarm.swarm.forwarding import _SCRIPT, describe_gaps, find_gaps, ingress_ports, parse_forwarding
+from metalswarm.swarm.network.forwarding import _SCRIPT, describe_gaps, find_gaps, ingress_ports, parse_forwarding
 
 TABLES = """\
 -N DOCKER-INGRESS

@@ -6,8 +6,8 @@ from unittest.mock import MagicMock
 import pytest
 
 from metalswarm.context import Context
-from metalswarm.settings.credentials import Credentials
-from metalswarm.swarm import ingress
+from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.swarm.network import ingress
 from metalswarm.wait import Run
 from tests.unit.small_fleet import small_fleet
 

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from metalswarm.swarm.placement import Task
-from metalswarm.swarm.service_state import Phase, examine_service
+from metalswarm.swarm.tasks.placement import Task
+from metalswarm.swarm.tasks.service_state import Phase, examine_service
 from tests.unit.swarm.test_services import EXIT, NODES, Clock, Swarm, look, watching
 
 ONCE, TWICE = ({"ReplicatedJob": {"MaxConcurrent": 1, "TotalCompletions": count}} for count in (1, 2))

@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 
 from metalswarm.context import Context
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import SwarmSpec
-from metalswarm.swarm import leave as left
+from metalswarm.swarm.membership import leave as left
 from metalswarm.swarm.plan import Role
 from metalswarm.swarm.spec import NodeSpec
 from metalswarm.wait import Run

@@ -10,7 +10,7 @@ import asyncssh
 import pytest
 
 from metalswarm.context import Context
-from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.swarm import managers as living
 from metalswarm.wait import Run
 from tests.unit.small_fleet import small_fleet

@@ -13,7 +13,7 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from metalswarm.docker.api import NOT_INSTALLED, EngineSilent, EngineUnready
 from metalswarm.errors import ClusterError, HostError, HostFault
 from metalswarm.swarm.managers import ReachableManagers, open_manager
-from metalswarm.swarm.nodes import set_availability
+from metalswarm.swarm.membership.nodes import set_availability
 from metalswarm.wait import Run
 from tests.unit.small_fleet import small_fleet
 

@@ -10,9 +10,9 @@ import pytest
 from metalswarm.compose.normal_form import MTU_OPTION, with_mtu
 from metalswarm.context import Context
 from metalswarm.errors import PlanRefused
-from metalswarm.settings.credentials import Credentials
-from metalswarm.swarm import ingress
-from metalswarm.swarm.mtu import admit_card, detected_mtu, first_labels, read_card
+from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.swarm.network import ingress
+from metalswarm.swarm.network.mtu import admit_card, detected_mtu, first_labels, read_card
 from metalswarm.wait import Run
 from tests.unit.small_fleet import small_fleet
 

@@ -7,8 +7,8 @@ import pytest
 
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError
-from metalswarm.settings.credentials import Credentials
-from metalswarm.swarm.gates import before_demotion, missing_managers
+from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.swarm.membership.gates import before_demotion, missing_managers
 from metalswarm.swarm.plan import Role
 from metalswarm.swarm.state import Node, View
 from metalswarm.wait import Run

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from metalswarm.swarm.placement import NodeCandidate, Service, fits, only_here
+from metalswarm.swarm.tasks.placement import NodeCandidate, Service, fits, only_here
 
 WEB = NodeCandidate(
     "a", "n4", "n4", "worker", True, "10.0.0.4", "linux", "x86_64", labels={"tier": "Web"}, engine_labels={"ssd": "yes"}

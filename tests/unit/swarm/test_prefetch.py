@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from metalswarm.swarm.placement import Task
-from metalswarm.swarm.prefetch import likely_nodes
+from metalswarm.swarm.image_supply.prefetch import likely_nodes
+from metalswarm.swarm.tasks.placement import Task
 from tests.unit.swarm.test_advice import node, service
 
 NODES = [node(f"n{i}", tier="web" if i else "db") for i in range(500)]

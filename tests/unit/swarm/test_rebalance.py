@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from metalswarm.swarm.placement import NodeCandidate, Service, Task, gaining, update_seconds
+from metalswarm.swarm.tasks.placement import NodeCandidate, Service, Task, gaining, update_seconds
 
 SHOP = Service("s", "shop", 4)
 PLACES = [NodeCandidate(name, f"n{name}", f"n{name}", "worker", True, labels={"rack": name}) for name in "123"]

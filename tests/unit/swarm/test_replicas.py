@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from metalswarm.cluster.rollout_state.slots import Group, RolloutSlots, Slot
-from metalswarm.swarm.drain import WorkLeft, drain_replaced
+from metalswarm.swarm.membership.drain import WorkLeft, drain_replaced
 from metalswarm.wait import Run
 
 HOSTS = {"a": "n4", "b": "n5", "c": "n6"}
@@ -145,12 +145,12 @@ def test_replicas_that_all_run_on_one_node_are_placed_again_first() -> None:
 
 @pytest.mark.parametrize("holds_lock", [30.0, 0.0])
 def test_a_drain_waits_for_the_end_of_its_own_update_which_swarm_would_pause(monkeypatch, holds_lock: float) -> None:
-    monkeypatch.setattr("metalswarm.swarm.drain._MOVE_SECONDS", holds_lock)
+    monkeypatch.setattr("metalswarm.swarm.membership.drain._MOVE_SECONDS", holds_lock)
     assert empty(Swarm(["a", "a"], places=["b", "a"], updates_for=8), seconds=60).drained == ["a"]
 
 
 def test_a_slow_update_does_not_fail_the_drain(monkeypatch) -> None:
-    monkeypatch.setattr("metalswarm.swarm.drain._MOVE_SECONDS", 0.0)
+    monkeypatch.setattr("metalswarm.swarm.membership.drain._MOVE_SECONDS", 0.0)
     assert empty(Swarm(["a", "a"], places=["b", "a"], updates_for=999), seconds=5).drained == ["a, during an update"]
 
 

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from metalswarm.swarm.placement import NodeCandidate, Task
-from metalswarm.swarm.returning import Missing, find_missing, steady_on
+from metalswarm.swarm.tasks.placement import NodeCandidate, Task
+from metalswarm.swarm.tasks.returning import Missing, find_missing, steady_on
 
 NODE = NodeCandidate("a", "n1", "n1", "worker", open=True)
 EXIT, MOUNT = "task: non-zero exit (1)", "bind source path does not exist: /srv"

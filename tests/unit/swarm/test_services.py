@@ -10,11 +10,11 @@ from typing import Any
 
 import pytest
 
-from metalswarm.swarm import services
-from metalswarm.swarm.activity import Activity, last_check
-from metalswarm.swarm.placement import NodeCandidate, Service, Task
-from metalswarm.swarm.service_state import Phase, ServiceState, changed_at, examine_service, state_of
-from metalswarm.swarm.services import _seconds_until_rollback, _Watches, await_services, own_update_seconds
+from metalswarm.swarm.supervision import services
+from metalswarm.swarm.supervision.activity import Activity, last_check
+from metalswarm.swarm.supervision.services import _seconds_until_rollback, _Watches, await_services, own_update_seconds
+from metalswarm.swarm.tasks.placement import NodeCandidate, Service, Task
+from metalswarm.swarm.tasks.service_state import Phase, ServiceState, changed_at, examine_service, state_of
 from metalswarm.wait import Run
 
 NO_IMAGE = "No such image: shop:9"

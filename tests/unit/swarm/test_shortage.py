@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from metalswarm.swarm.advice import SwarmServices
-from metalswarm.swarm.placement import NodeCandidate, Task
-from metalswarm.swarm.shortage import Shortage, find_shortage
+from metalswarm.swarm.supervision.advice import SwarmServices
+from metalswarm.swarm.supervision.shortage import Shortage, find_shortage
+from metalswarm.swarm.tasks.placement import NodeCandidate, Task
 from tests.unit.proposals.drafts import draft_of
 
 GIB = 2**30

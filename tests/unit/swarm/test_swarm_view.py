@@ -13,7 +13,7 @@ from metalswarm.errors import Cancelled, ClusterError, PlanRefused
 from metalswarm.locks import cluster_lock
 from metalswarm.settings.access import Access
 from metalswarm.settings.spec import SwarmSpec
-from metalswarm.swarm.engine import control_listen, join_addresses
+from metalswarm.swarm.membership.engine import control_listen, join_addresses
 from metalswarm.swarm.plan import LocalState, Role
 from metalswarm.swarm.spec import NodeSpec, merged_labels
 from metalswarm.swarm.state import Local, View, _local, node_of

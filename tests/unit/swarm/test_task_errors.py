@@ -13,9 +13,9 @@ import pytest
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault
 from metalswarm.masking import keep_stack_secrets
-from metalswarm.settings.credentials import Credentials
-from metalswarm.swarm.placement import NodeCandidate, Task
-from metalswarm.swarm.task_errors import TaskErrors
+from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.swarm.tasks.placement import NodeCandidate, Task
+from metalswarm.swarm.tasks.task_errors import TaskErrors
 from metalswarm.wait import Run
 from tests.unit.small_fleet import document, small_fleet
 

@@ -15,7 +15,7 @@ BMC = Group("long", "job", "tests/lab/test_bmc.py", ("metalswarm/bmc",))
 @pytest.mark.parametrize(
     ("changed", "expected"),
     [
-        ("metalswarm/swarm/leave.py", True),
+        ("metalswarm/swarm/membership/leave.py", True),
         ("metalswarm/swarm", True),
         ("metalswarm", True),
         ("metalswarm/cluster/swarms.py", False),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from metalswarm.volumes.census_spec import Census, Copy, Marker, Stock
+from metalswarm.volumes.stock.census_spec import Census, Copy, Marker, Stock
 
 
 def census_of(text: str, *, in_swarm: bool = False) -> Census:

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from metalswarm.compose.changes import StacksUpdate
 from metalswarm.compose.deployment import Deployment
-from metalswarm.compose.notes import find_notes
-from metalswarm.compose.plan import plan_stack
+from metalswarm.compose.previews.changes import StacksUpdate
+from metalswarm.compose.previews.notes import find_notes
+from metalswarm.compose.previews.plan import plan_stack
 from metalswarm.compose.source import Source
 from metalswarm.deployment.changed import with_bindings
-from metalswarm.volumes.announce import describe_binding, describe_limits, describe_new_volumes
-from metalswarm.volumes.known import Known
+from metalswarm.volumes.previews.announce import describe_binding, describe_limits, describe_new_volumes
+from metalswarm.volumes.records.known import Known
 from tests.unit.small_fleet import document, small_fleet
 
 SEED = b"s" * 32

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from metalswarm.compose.volumes import DISPOSABLE, PINNED, Consumer, Mount
-from metalswarm.volumes.coverage import describe_image_volumes, find_gaps, with_anonymous
+from metalswarm.compose.services.volumes import DISPOSABLE, PINNED, Consumer, Mount
+from metalswarm.volumes.decisions.coverage import describe_image_volumes, find_gaps, with_anonymous
 
 NAMED, BIND = Mount("volume", "shop_data", "/data"), Mount("bind", "/srv/wiki", "/data")
 DEVICE = Mount("volume", "shop_media", "/media", options={"o": "bind", "device": "/srv/media"})

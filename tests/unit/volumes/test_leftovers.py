@@ -7,7 +7,8 @@ import pytest
 
 from metalswarm.errors import HostError
 from metalswarm.host.marker import Marker, MarkerState
-from metalswarm.volumes import copies, leftovers
+from metalswarm.volumes.inspecting import leftovers
+from metalswarm.volumes.stock import copies
 from tests.unit.host.test_script import Shell
 from tests.unit.small_fleet import small_fleet
 

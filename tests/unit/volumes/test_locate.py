@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from metalswarm.settings.limits import Limits
-from metalswarm.volumes.census_spec import Usage
-from metalswarm.volumes.doubts import Doubt, refusal
-from metalswarm.volumes.locate import Evidence, locate
+from metalswarm.settings.sections.limits import Limits
+from metalswarm.volumes.decisions.doubts import Doubt, refusal
+from metalswarm.volumes.decisions.locate import Evidence, locate
 from metalswarm.volumes.spec import Binding
+from metalswarm.volumes.stock.census_spec import Usage
 from tests.unit.volumes.census_text import census_of
 
 HOSTS = ("n1", "n2", "n3")

@@ -7,9 +7,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from metalswarm.compose.volumes import NO_DATA, Mount
+from metalswarm.compose.services.volumes import NO_DATA, Mount
 from metalswarm.features.backups.files import _skipped_paths
-from metalswarm.volumes.mounts import pinned_directories
+from metalswarm.volumes.decisions.mounts import pinned_directories
 
 PATHS = [
     *("/", "/srv/wiki", "/srv/wiki/cache", "/srv/wikipedia", "/srv/a b", "/srv/slash/", "/srv/x.sock", "/srv/x.socket"),

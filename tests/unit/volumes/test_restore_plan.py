@@ -7,9 +7,9 @@ from dataclasses import replace
 import pytest
 
 from metalswarm.errors import InputError, PlanRefused
-from metalswarm.volumes.census_spec import Census, Copy, Marker, Stock
-from metalswarm.volumes.restore_plan import Empty, backup_at, before_restore, read_time
-from metalswarm.volumes.snapshots import Catalog, Snapshot
+from metalswarm.volumes.decisions.snapshots import Catalog, Snapshot
+from metalswarm.volumes.restoring.restore_plan import Empty, backup_at, before_restore, read_time
+from metalswarm.volumes.stock.census_spec import Census, Copy, Marker, Stock
 
 # The backup of 1000 was restored after that of 2000. The replaced host has taken another one at 4000.
 RESTORED = "new_old_1000"

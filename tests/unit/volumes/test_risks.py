@@ -6,11 +6,11 @@ from dataclasses import replace
 
 import pytest
 
-from metalswarm.compose.volumes import Consumer
-from metalswarm.swarm.placement import NodeCandidate
-from metalswarm.volumes.observe import Seen
-from metalswarm.volumes.risks import Erasure, at_risk
+from metalswarm.compose.services.volumes import Consumer
+from metalswarm.swarm.tasks.placement import NodeCandidate
+from metalswarm.volumes.records.observe import Seen
 from metalswarm.volumes.spec import Binding
+from metalswarm.volumes.updating.risks import Erasure, at_risk
 from tests.unit.small_fleet import document, small_fleet
 from tests.unit.volumes.census_text import census_of
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from types import SimpleNamespace
 
 from metalswarm.errors import HostError, HostFault
-from metalswarm.volumes import census
-from metalswarm.volumes.census_spec import UNREACHABLE
+from metalswarm.volumes.stock import census
+from metalswarm.volumes.stock.census_spec import UNREACHABLE
 from metalswarm.wait import Run
 
 

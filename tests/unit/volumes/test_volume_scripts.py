@@ -6,8 +6,8 @@ from types import SimpleNamespace
 import pytest
 
 from metalswarm.errors import HostError
-from metalswarm.volumes import copies
-from metalswarm.volumes.census_spec import DATA, Copy, Kind, Marker, Stock
+from metalswarm.volumes.stock import copies
+from metalswarm.volumes.stock.census_spec import DATA, Copy, Kind, Marker, Stock
 from tests.unit.host.test_script import Shell
 from tests.unit.small_fleet import small_fleet
 

@@ -6,10 +6,10 @@ from dataclasses import replace
 
 import pytest
 
-from metalswarm.compose.volumes import Consumer, consumers_in, with_volumes
-from metalswarm.swarm.placement import NodeCandidate, Service, only_here
-from metalswarm.volumes.observe import consumer_of
-from metalswarm.volumes.plan import choose_hosts, find_groups, unbound_data
+from metalswarm.compose.services.volumes import Consumer, consumers_in, with_volumes
+from metalswarm.swarm.tasks.placement import NodeCandidate, Service, only_here
+from metalswarm.volumes.decisions.plan import choose_hosts, find_groups, unbound_data
+from metalswarm.volumes.records.observe import consumer_of
 from metalswarm.volumes.spec import Binding, Group, Host
 
 DB = Consumer("db", volumes=("data",), written=("data",))

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from metalswarm.compose.changes import StacksUpdate
-from metalswarm.compose.plan import plan_stack
+from metalswarm.compose.previews.changes import StacksUpdate
+from metalswarm.compose.previews.plan import plan_stack
 from metalswarm.compose.source import Source
-from metalswarm.volumes.known import Known, count_data, digest_members, read_known, write_known
-from metalswarm.volumes.preview import VolumesUpdate
+from metalswarm.volumes.previews.preview import VolumesUpdate
+from metalswarm.volumes.records.known import Known, count_data, digest_members, read_known, write_known
 from tests.unit.small_fleet import document, small_fleet
 
 WHAT, DOWN = "volume shop_data of service shop_db", "with downtime during the last part of the copy"

@@ -21,8 +21,8 @@ from urllib.parse import parse_qs, urlsplit
 
 import httpx
 
-from metalswarm.compose.proxy import proxy_service
-from metalswarm.compose.routes import NETWORK, with_routes
+from metalswarm.compose.generated.proxy import proxy_service
+from metalswarm.compose.services.routes import NETWORK, with_routes
 from metalswarm.compose.source import Source
 from metalswarm.consul.register import render_swarm_policy
 from metalswarm.features.https.files import HOME, PROGRAM, PROXY_FILES
@@ -31,7 +31,7 @@ from metalswarm.features.https.program.plan import DomainReport
 from metalswarm.features.https.program.store import Store, write_file
 from metalswarm.features.https.spec import HttpsRole
 from metalswarm.features.notify.tick import CERTIFICATE_FAULTS
-from metalswarm.settings.https import HttpsSpec
+from metalswarm.settings.sections.https import HttpsSpec
 from tests.acme import Knot, Page, Pebble, listens, running, self_signed, visit
 from tests.waiting import wait_for
 from tools.acme import traefik

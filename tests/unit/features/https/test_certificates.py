@@ -11,13 +11,13 @@ import httpx
 import pytest
 
 from lab.mirror import ensure_program
-from metalswarm.compose.own_certificates import read_own_certificates
+from metalswarm.compose.generated.own_certificates import read_own_certificates
 from metalswarm.features.https.release import encode_pairs
 from metalswarm.features.https.status import HttpsStatus
 from metalswarm.features.notify import tick
 from metalswarm.parallel import in_parallel
-from metalswarm.settings.https import HttpsSpec, OwnCertificate
 from metalswarm.settings.problems import Problems
+from metalswarm.settings.sections.https import HttpsSpec, OwnCertificate
 from tests.acme import always_answering, self_signed
 from tests.unit.features.https.proxies import ADDRESSES, APP_PORT, Cluster
 from tests.unit.features.test_notify import watch as watch
@@ -27,7 +27,7 @@ from tests.waiting import wait_for
 from tools.acme import acme_programs, traefik
 
 pytestmark = [pytest.mark.root, pytest.mark.full, pytest.mark.skipif(os.geteuid() != 0, reason="namespaces need root")]
-COVERS = ("metalswarm/features/https", "metalswarm/compose/proxy.py", "metalswarm/compose/routes.py")
+COVERS = ("metalswarm/features/https", "metalswarm/compose/generated/proxy.py", "metalswarm/compose/services/routes.py")
 
 # Pebble's certificates last five years.
 UNTIL_DUE = 3.5 * 365 * 86400

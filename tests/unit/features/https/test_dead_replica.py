@@ -20,7 +20,7 @@ from tests.waiting import wait_for
 from tools.acme import traefik
 
 pytestmark = [pytest.mark.root, pytest.mark.full, pytest.mark.skipif(os.geteuid() != 0, reason="namespaces need root")]
-COVERS = ("metalswarm/compose/proxy.py", "metalswarm/compose/routes.py")
+COVERS = ("metalswarm/compose/generated/proxy.py", "metalswarm/compose/services/routes.py")
 
 # Milliseconds between requests. A retry meets the dead task again if an odd number of others has come meanwhile.
 RHYTHMS = (200, 250, 325, 400, 485, 950)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from metalswarm.compose.names import PROXY_DIRECTORY
+from metalswarm.compose.syntax.names import PROXY_DIRECTORY
 from metalswarm.features.https.files import SETTINGS
 from metalswarm.features.service import enter_service, finish_demotion
 from metalswarm.runtime.provider.process import process

@@ -20,7 +20,7 @@ from tests.waiting import wait_for
 from tools.acme import acme_programs, lego_5, traefik
 
 pytestmark = [pytest.mark.root, pytest.mark.full, pytest.mark.skipif(os.geteuid() != 0, reason="namespaces need root")]
-COVERS = ("metalswarm/features/https", "metalswarm/compose/routes.py")
+COVERS = ("metalswarm/features/https", "metalswarm/compose/services/routes.py")
 
 
 @pytest.fixture(scope="module")

@@ -18,8 +18,8 @@ from metalswarm.features.https.program.plan import Certificate, Records
 from metalswarm.features.https.program.rehearsal import NO_PROVIDER, Verdict
 from metalswarm.features.timer_inputs import with_timers
 from metalswarm.host.packages import Packages
-from metalswarm.settings.credentials import Credentials, secret_names
-from metalswarm.settings.https import LETS_ENCRYPT
+from metalswarm.settings.secrets.credentials import Credentials, secret_names
+from metalswarm.settings.sections.https import LETS_ENCRYPT
 from metalswarm.wait import Run
 from tests.planted_secrets import leaks
 from tests.unit.compose.test_checks import deploy

@@ -15,7 +15,7 @@ from tests.waiting import wait_for
 from tools.acme import traefik
 
 pytestmark = [pytest.mark.root, pytest.mark.full, pytest.mark.skipif(os.geteuid() != 0, reason="namespaces need root")]
-COVERS = ("metalswarm/features/https", "metalswarm/compose/traefik_labels.py")
+COVERS = ("metalswarm/features/https", "metalswarm/compose/services/traefik_labels.py")
 
 
 @pytest.fixture(scope="module")

@@ -13,7 +13,7 @@ from metalswarm.features.https.files import PROGRAM
 from metalswarm.features.https.program import main
 from metalswarm.features.https.program.plan import OWN, Attempt, Certificate, DomainReport, Records, is_refused_by
 from metalswarm.features.https.status import HttpsStatus
-from metalswarm.settings.https import LETS_ENCRYPT
+from metalswarm.settings.sections.https import LETS_ENCRYPT
 
 HOUR, DAY = 3600, 86400
 CERTIFICATE = asdict(Certificate("chain", "key", ["shop.test"], 0, 90 * DAY))

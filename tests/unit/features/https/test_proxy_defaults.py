@@ -17,7 +17,7 @@ from tests.waiting import wait_for
 from tools.acme import traefik
 
 pytestmark = [pytest.mark.root, pytest.mark.full, pytest.mark.skipif(os.geteuid() != 0, reason="namespaces need root")]
-COVERS = ("metalswarm/compose/proxy.py", "metalswarm/features/https/program/proxy.py")
+COVERS = ("metalswarm/compose/generated/proxy.py", "metalswarm/features/https/program/proxy.py")
 
 LEGO_PORT = 8402
 

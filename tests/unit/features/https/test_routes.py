@@ -25,7 +25,7 @@ from tests.waiting import wait_for
 from tools.acme import traefik
 
 pytestmark = [pytest.mark.root, pytest.mark.full, pytest.mark.skipif(os.geteuid() != 0, reason="namespaces need root")]
-COVERS = ("metalswarm/features/https", "metalswarm/compose/proxy.py", "metalswarm/compose/routes.py")
+COVERS = ("metalswarm/features/https", "metalswarm/compose/generated/proxy.py", "metalswarm/compose/services/routes.py")
 
 PROXY = ADDRESSES[0]
 OPEN, ONE_TASK, NOT_HTTP, NOBODY = 8000, 8001, 8002, 8003

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import pytest
 
-from metalswarm.compose.changes import StacksUpdate
-from metalswarm.compose.names import UNREAD_SECRET
 from metalswarm.compose.normal_form import normalise_here
 from metalswarm.compose.prepare import prepare_stacks
+from metalswarm.compose.previews.changes import StacksUpdate
+from metalswarm.compose.syntax.names import UNREAD_SECRET
 from metalswarm.consul.register import render_swarm_policy
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.errors import SettingsError
 from metalswarm.settings.codec import encode
-from metalswarm.settings.credentials import secret_names
-from metalswarm.settings.feature_ports import feature_ports
+from metalswarm.settings.models.feature_ports import feature_ports
+from metalswarm.settings.secrets.credentials import secret_names
 from tests.acme import self_signed
 from tests.unit.compose.projects import SEED
 from tests.unit.compose.test_checks import WEB, deploy, refusals

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from metalswarm.compose.names import HTTPS
-from metalswarm.compose.proxy import proxy_service
-from metalswarm.compose.routes import NETWORK
+from metalswarm.compose.generated.proxy import proxy_service
+from metalswarm.compose.services.routes import NETWORK
+from metalswarm.compose.syntax.names import HTTPS
 from metalswarm.features.https.containers import LONG_PATIENCE, SHORT_PATIENCE, Container
 from metalswarm.features.https.program.routes import API_PORT, PROXY_NETWORK, PROXY_SERVICE
 from metalswarm.features.https.trial_service import trial_name, trial_settings
-from metalswarm.settings.https import HttpsSpec
+from metalswarm.settings.sections.https import HttpsSpec
 
 DOCKERS_DNS = "0B00007F:A0F1"
 

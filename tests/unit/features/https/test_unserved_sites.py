@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from metalswarm.compose.changes import StacksUpdate
+from metalswarm.compose.previews.changes import StacksUpdate
 from tests.unit.features.https import test_labels
 from tests.unit.features.https.label_cases import DOMAIN, site
 from tests.unit.features.https.test_labels import web

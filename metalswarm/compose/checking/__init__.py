@@ -1,0 +1,1 @@
+"""Refusals of Docker stacks that cannot work."""

@@ -1,0 +1,251 @@
+"""Refusals of what cannot work, for all Docker stacks of a cluster together."""
+
+from __future__ import annotations
+
+import ipaddress
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from metalswarm.compose.checked import CheckedCluster, CheckedService, CheckedStack
+from metalswarm.compose.checking.conversion_checks import check_conversion
+from metalswarm.compose.checking.definition_checks import check_files, check_objects, check_service
+from metalswarm.compose.checking.following_checks import check_followers, warn_of_scattered
+from metalswarm.compose.checking.label_checks import find_unknown_labels
+from metalswarm.compose.checking.overlay_size import check_overlay_sizes
+from metalswarm.compose.generated.proxy import is_traefik
+from metalswarm.compose.services.min_replicas import check_minimum
+from metalswarm.compose.services.routes import DOMAIN
+from metalswarm.compose.source import Source
+from metalswarm.compose.syntax.constraints import Constraint, facts_of
+from metalswarm.compose.syntax.names import HTTPS
+from metalswarm.compose.syntax.objects import object_name
+from metalswarm.settings.checking.checks import ports_in_use
+from metalswarm.settings.checking.networks import overlays, parse_address
+from metalswarm.settings.models.features import feature_modules
+from metalswarm.settings.problems import Problems
+from metalswarm.settings.spec import Fleet, HostSpec, ManagerDriver
+
+__all__ = ["check_stacks"]
+
+# A gateway and some tasks. In smaller networks, no task ever starts.
+_SMALLEST = 29
+
+
+def check_stacks(
+    fleet: Fleet,
+    cluster: str,
+    sources: Sequence[Source],
+    normal: Mapping[str, Mapping[str, Any]],
+    problems: Problems,
+) -> list[str]:
+    """Add the problems in the Docker stacks of a cluster, between them, and between them and its hosts.
+
+    :param cluster: its id.
+    :param normal: results of `docker stack config` by stack. Of a stack without one, only the files are checked.
+    :returns: notes about services that may run nowhere.
+    """
+    spec, hosts = fleet.clusters[cluster], tuple(fleet.members(cluster))
+    stacks = [CheckedStack(source, normal.get(source.name) or {}, problems) for source in sources]
+    facts = {host.name: facts_of(host) for host in hosts}
+    services = [CheckedService(stack, name, one, facts) for stack in stacks for name, one in stack.services.items()]
+    notes: list[str] = []
+    for stack in stacks:
+        check_files(stack)
+        check_objects(stack)
+        notes += find_unknown_labels(stack)
+    for service in services:
+        check_service(service)
+        check_conversion(service)
+        notes += check_minimum(service)
+        if label := _awaited_label(service):
+            notes.append(f"{service.stack.name}: {service.name} runs on no host until one gets the label {label}")
+        elif _check_constraints(service):
+            _check_room(service)
+    # A container manager without nodes on the hosts is one of these stacks.
+    driver = spec.manager.driver if spec.manager.driver.on_hosts else ManagerDriver.NONE
+    taken = ports_in_use(driver, spec.swarm.data_path_port, hosts)
+    _check_ports(services, {**taken, spec.swarm.port: "the Docker API"})
+    _check_makers(stacks)
+    if not problems.lines:  # it needs valid values
+        check_followers(stacks, services)
+        notes += (warning for stack in stacks for warning in warn_of_scattered(stack))
+    _check_subnets(stacks, hosts, overlays(spec.swarm, {})["ingress"])
+    _check_addresses(stacks, services)
+    for feature in feature_modules("checks").values():
+        notes += feature.check_services(CheckedCluster(fleet, spec, stacks, services, problems))
+    return notes + check_overlay_sizes(stacks, services, hosts, spec.swarm)
+
+
+def _awaited_label(service: CheckedService) -> str:
+    """Return a label that a global service needs and no host has in the settings. An agent may set it later."""
+    constraints = service.constraints.values()
+    if service.mode != "global" or service.fitting or any(one.fault for one in constraints):
+        return ""
+    hosts = service.hosts.values()
+    unset = [one for one in constraints if one.label and not any(one.key in host or one.fits(host) for host in hosts)]
+    possible = any(all(one.fits(host) for one in constraints if one not in unset) for host in hosts)
+    return unset[0].label if unset and possible else ""
+
+
+def _check_constraints(service: CheckedService) -> bool:
+    """Check that a host meets all constraints. Return False after adding a problem."""
+    path = ("deploy", "placement", "constraints")
+    for text, constraint in service.constraints.items():
+        if fault := constraint.fault:
+            service.refuse(path, *fault, value=text)
+            return False
+    left = list(service.hosts.values())
+    for text, constraint in () if service.fitting else service.constraints.items():
+        left = [host for host in left if constraint.fits(host)]
+        if not left:
+            service.refuse(path, *_explain(service, constraint), value=text)
+            return False
+    return True
+
+
+def _explain(service: CheckedService, constraint: Constraint) -> tuple[str, str]:
+    """Return why no host is left after a constraint, and what is allowed."""
+    if any(constraint.fits(host) for host in service.hosts.values()):
+        return "matches no host that meets the constraints before it", "constraints that one host meets together"
+    values = sorted({host[constraint.key] for host in service.hosts.values() if constraint.key in host})
+    if values or not constraint.label:
+        return "matches no host of the cluster", ", ".join(values)
+    return (
+        "matches no host, because no host of the cluster has the label",
+        f'`labels: {{{constraint.label}: "{constraint.value}"}}` in a pool or for a host',
+    )
+
+
+def _check_room(service: CheckedService) -> None:
+    """Check that the hosts take all tasks, and one more where a new one starts before an old one stops."""
+    fixed = [port["published"] for port in service.ports if port.get("mode") == "host" and port.get("published")]
+    most = int((service.deploy.get("placement") or {}).get("max_replicas_per_node") or 0)
+    each = 1 if fixed else most
+    if not each or not service.tasks:
+        return
+    room = each * len(service.fitting)
+    why = f"port {fixed[0]} is in host mode" if fixed else f"max_replicas_per_node is {most}"
+    if service.tasks > room:
+        what = f"is more than the {len(service.fitting)} hosts that fit can run, because {why}"
+        service.refuse(("deploy", "replicas"), what, f"at most {room}", value=service.tasks)
+    elif service.tasks == room and (service.deploy.get("update_config") or {}).get("order") == "start-first":
+        what = f"needs a host where the new task can start first, and none is free, because {why}"
+        allowed = "stop-first" + (", or fewer replicas" if service.mode == "replicated" and room > 1 else "")
+        service.refuse(("deploy", "update_config", "order"), what, allowed, value="start-first")
+
+
+def _check_ports(services: Sequence[CheckedService], taken: Mapping[int, str]) -> None:
+    """Check that each port has one user on each host.
+
+    :param taken: ports in use on the hosts, with their users.
+    """
+    users: dict[tuple[int, str], list[tuple[CheckedService, str]]] = {}
+    for service in services:
+        for port in service.ports:
+            published, mode = int(port.get("published") or 0), port.get("mode") or "ingress"
+            if not published:
+                continue
+            others = users.setdefault((published, port.get("protocol") or "tcp"), [])
+            clash = next((other for other, its in others if _meet(service, mode, other, its)), None)
+            if clash and _is_https_proxy(clash.stack):
+                _refuse_port_of_proxy(service, port)
+            elif user := taken.get(published) or clash:
+                what, allowed = "is given twice" if user is service else f"is in use by {user}", "a free port"
+                if isinstance(user, CheckedService) and user is not service:
+                    # The order of the settings does not tell which of the two was changed.
+                    what += f" ({user.stack.place_of(('services', user.name, 'ports'))})"
+                    allowed = "a free port for one of the two"
+                service.refuse(("ports",), what, allowed, value=published)
+            others.append((service, mode))
+
+
+def _is_https_proxy(stack: CheckedStack) -> bool:
+    return stack.name == HTTPS and bool(stack.source.place)
+
+
+def _refuse_port_of_proxy(service: CheckedService, port: Mapping[str, Any]) -> None:
+    """Another port would be no cure, because visitors come to this one."""
+    if is_traefik(service.settings.get("image") or ""):
+        what = "belongs to a Traefik of your own, which `https` replaces"
+        allowed = (
+            "no such service, or `profiles: [local]` in it. The proxy of `https` gets the other services' labels"
+            if service.stack.source.written
+            else "no such service, and the other services' Traefik labels in `deploy.labels`, with their ports"
+        )
+    else:
+        what = "is in use by service https_proxy"
+        label = f"`{DOMAIN}: YOUR-DOMAIN:{port.get('target')}`"
+        allowed = f"{label} in `deploy.labels` instead of this port. `https` also replaces a proxy of your own"
+    service.refuse(("ports",), what, allowed, value=int(port["published"]))
+
+
+def _meet(one: CheckedService, mode: str, other: CheckedService, its: str) -> bool:
+    """Return True if two users of a port need it on the same host. Swarm keeps tasks in host mode apart."""
+    if one is other or not mode == its == "host":
+        return True
+    return one.tasks + other.tasks > len(one.fitting | other.fitting)
+
+
+def _check_makers(stacks: Sequence[CheckedStack]) -> None:
+    """Check that one stack creates each network, because Docker refuses to create it for another one."""
+    makers: dict[str, str] = {}
+    for stack in stacks:
+        for name, known, _ in stack.networks():
+            if (maker := makers.setdefault(known, stack.name)) != stack.name:
+                what = f"is created by stack {maker} too"
+                stack.refuse(("networks", name), what, "external: true in one of the two", value=known)
+
+
+def _check_subnets(stacks: Sequence[CheckedStack], hosts: Sequence[HostSpec], ingress: Any) -> None:
+    """Check that the subnets of networks overlap neither with each other nor with the hosts."""
+    # In a private network, a host has two addresses.
+    addresses = [
+        (host.name, parse_address(text)) for host in hosts for text in (host.access.address, host.access.own_address)
+    ]
+    seen = {"ingress": ingress}
+    for stack in stacks:
+        for name, known, entry in stack.networks():
+            for part in (entry.get("ipam") or {}).get("config") or ():
+                path, text = _subnet_path(stack, name), part.get("subnet")
+                try:
+                    subnet = ipaddress.ip_network(text, strict=False)
+                except ValueError:
+                    stack.refuse(path, "is not a subnet", "like 172.31.8.0/24", value=text)
+                    continue
+                inside = [host for host, address in addresses if address and address in subnet]
+                others = [
+                    other for other, its in seen.items() if its.version == subnet.version and its.overlaps(subnet)
+                ]
+                if subnet.version == 4 and subnet.prefixlen > _SMALLEST:
+                    stack.refuse(path, "is too small", f"/{_SMALLEST} or larger", value=text)
+                if others or inside:
+                    what = f"overlaps with network {others[0]}" if others else f"contains the address of {inside[0]}"
+                    stack.refuse(path, what, "a subnet of its own", value=text)
+                seen[known] = subnet
+
+
+def _subnet_path(stack: CheckedStack, network: str) -> tuple[str, ...]:
+    return ("subnet",) if _is_https_proxy(stack) else ("networks", network, "ipam", "config")
+
+
+def _check_addresses(stacks: Sequence[CheckedStack], services: Sequence[CheckedService]) -> None:
+    """Check that each network has an address for every task and every virtual IP."""
+    needed: Counter[str] = Counter()
+    for service in services:
+        virtual = str(service.deploy.get("endpoint_mode")).lower() != "dnsrr"
+        # The settings do not tell for certain on how many hosts a global service runs.
+        tasks = service.tasks if service.mode == "replicated" else 0
+        for name in service.settings.get("networks") or ("default",):
+            needed[object_name(service.stack.name, "networks", name, service.stack.normal)] += tasks + virtual
+    for stack in stacks:
+        for name, known, entry in stack.networks():
+            try:
+                subnets = [ipaddress.IPv4Network(one.get("subnet"), False) for one in entry["ipam"]["config"]]
+            except (KeyError, TypeError, ValueError):
+                continue
+            # Without the addresses of network, broadcast and gateway, and that of one node's load balancer.
+            free = sum(subnet.num_addresses - 3 for subnet in subnets) - 1
+            if subnets and min(subnet.prefixlen for subnet in subnets) <= _SMALLEST and needed[known] > free:
+                what = f"has {free} addresses for services and tasks, which need {needed[known]}"
+                stack.refuse(_subnet_path(stack, name), what, "a larger subnet", value=str(subnets[0]))

@@ -1,0 +1,1 @@
+"""Docker stacks that Metalswarm writes itself, from the settings."""

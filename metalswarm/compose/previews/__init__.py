@@ -1,0 +1,1 @@
+"""The plan of a Docker stack, and what a preview says about it."""

@@ -1,0 +1,416 @@
+"""A Docker stack with `compose: true`: Docker Compose reads its files, and the result is translated for Swarm."""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+import shutil
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from functools import partial
+from itertools import islice
+from pathlib import Path
+from typing import Any
+
+from metalswarm.compose.builds.inheritance import inherited_paths, without_state
+from metalswarm.compose.builds.project_files import ProjectFiles
+from metalswarm.compose.builds.spec import Build
+from metalswarm.compose.history import runs_unadapted, unadapted_warning
+from metalswarm.compose.last_plans import LastPlans
+from metalswarm.compose.output_cache import OutputCache
+from metalswarm.compose.projects.built_images import tag_built_images
+from metalswarm.compose.projects.program import FIXED_VARIABLES, Reading, find_compose, read_with_compose
+from metalswarm.compose.source import Source, read_file, secret_values, variables_in
+from metalswarm.compose.syntax.document import check_aliases, entries, read_document, texts, write_document
+from metalswarm.compose.syntax.variables import escape, substitute
+from metalswarm.compose.translating.container_routes import route_containers
+from metalswarm.compose.translating.project_notes import (
+    build_commands,
+    hidden_clients,
+    undecodable_values,
+    used_defaults,
+)
+from metalswarm.compose.translating.renaming import replace_dots
+from metalswarm.compose.translating.translated import (
+    LARGEST_CONFIG,
+    MOST_FILES,
+    TOO_LARGE,
+    Local,
+    LocalFile,
+    Translated,
+)
+from metalswarm.compose.translating.translation import local_paths, translate
+from metalswarm.errors import SettingsError
+from metalswarm.settings.problems import Path as Place
+from metalswarm.settings.problems import Problems
+from metalswarm.settings.reading.yaml_files import decode
+from metalswarm.settings.spec import DockerStackSpec
+
+__all__ = ["Workspace", "read_project"]
+
+_INSTALL = "install Docker Compose 2.26 or newer (the package docker-compose-plugin, or docker-compose of Debian 13)"
+
+
+@dataclass(frozen=True)
+class Workspace:
+    """The inputs that all Docker stacks of a cluster share.
+
+    :ivar root: the project's folder.
+    :ivar values: secrets by profile.
+    :ivar left_out: of the contexts of builds.
+    :ivar has_proxy: the cluster has `https`.
+    """
+
+    root: Path
+    values: Mapping[str, str] = field(repr=False)
+    last_plans: LastPlans
+    left_out: ProjectFiles | None
+    outputs: OutputCache | None
+    has_proxy: bool
+
+
+def read_project(
+    name: str, spec: DockerStackSpec, workspace: Workspace, problems: Problems, place: Place
+) -> Source | None:
+    """Read the files of a Docker stack with Docker Compose. Return None after adding a problem.
+
+    Settings that Swarm cannot run are in the result, so that they are listed with the problems of later checks.
+
+    :param place: path of the stack in the settings.
+    """
+    root, before = workspace.root, len(problems.lines)
+    given = secret_values(spec, workspace.values, problems, place)
+    _check_builder(spec, problems, place)
+    if (program := find_compose()) is None:
+        problems.add((*place, "compose"), f"needs Docker Compose on this machine, but no engine; {_INSTALL}")
+    if program is None or len(problems.lines) > before:
+        return None
+    project = _Project(program, name, spec, given, workspace)
+    try:
+        reading = project.read()
+        renamed = replace_dots(name, reading.document)
+        local = {path: _read_local(root, project.folder, path) for path in {*local_paths(reading.document)}}
+        translation = partial(translate, name, reading.document, local, project.variables, one_host=spec.one_host)
+        result = translation(adapt=spec.adapt is not False)
+        if spec.adapt is None and result.risks and runs_unadapted(name, workspace.last_plans):
+            result = translation(adapt=False)
+            result.notes.append(unadapted_warning(result.risks))
+        routes = _route_containers(result, spec, workspace)
+    except SettingsError as error:
+        problems.lines += map(project.source().masked, error.problems)
+        problems.lines += filter(None, [project.unread])
+        return None
+    for key in given:
+        if what := project.unused(key, reading.document):
+            problems.add((*place, "secrets", key), what, "the name of a variable, or of a secret with `external: true`")
+    if reading.unset and not project.has_dotenv:
+        # As in a new clone, where the update would take away the passwords.
+        what = f"no value for {', '.join(reading.unset)}, and there is no {project.dotenv}"
+        result.refuse((), what, "a value in that file, or in `environment` or `secrets` of the stack")
+    builds = _read_builds(result, project, workspace, problems) if spec.build else ()
+    by_default = spec.adapt is None and result.adapt and bool(result.risks)
+    source = replace(project.source(result), renamed=renamed, is_adapted=result.adapt, adapts_by_default=by_default)
+    source = replace(source, builds=builds, builder=spec.builder, routes_containers=routes)
+    notes = [
+        *project.notes(reading),
+        *undecodable_values(result, project.variables),
+        *result.notes,
+        *hidden_clients(result, project.documents, renamed),
+        *build_commands(result, spec),
+    ]
+    services = reading.document.get("services") or {}
+    depends = {key: tuple(service.get("depends_on") or ()) for key, service in services.items()}
+    return replace(source, depends=depends, notes=tuple(f"{name}: {note}" for note in dict.fromkeys(notes)))
+
+
+def _route_containers(result: Translated, spec: DockerStackSpec, workspace: Workspace) -> bool:
+    return workspace.has_proxy and spec.adapt is not False and route_containers(result, workspace.last_plans)
+
+
+def _read_builds(result: Translated, project: _Project, workspace: Workspace, problems: Problems) -> tuple[Build, ...]:
+    root, inherits = workspace.root, inherited_paths(result.stack, workspace.last_plans)
+    try:
+        builds = tag_built_images(result, project.source(), root, project.folder, workspace.left_out, inherits)
+    except SettingsError as error:
+        problems.lines += error.problems
+        return ()
+    result.notes += without_state(builds, workspace.last_plans)
+    return builds
+
+
+def _check_builder(spec: DockerStackSpec, problems: Problems, place: Place) -> None:
+    if spec.builder and not spec.build:
+        problems.add((*place, "builder"), "has no effect", "together with `build: true`")
+    if spec.build and not shutil.which("docker"):
+        problems.add((*place, "build"), "needs the `docker` command on this machine, but no engine")
+
+
+class _Project:
+    """The files of a Docker stack: those of the settings, those that they include or extend, and `.env`."""
+
+    def __init__(
+        self, program: str, name: str, spec: DockerStackSpec, secrets: Mapping[str, str], workspace: Workspace
+    ) -> None:
+        self._program, self._name, self._secrets = program, name, secrets
+        self._root, self._outputs = workspace.root, workspace.outputs
+        self._files = [os.path.normpath(path) for path in spec.files]
+        self._given = {**spec.environment, **secrets}
+        self._environment = spec.environment
+        self._texts: dict[str, str] = {}
+        self._from_files: list[tuple[str, str]] = []
+        self._cut: list[str] = []
+        self.documents: list[Mapping[str, Any]] = []
+        self.first = self._files[0]
+        self.folder = os.path.dirname(self.first)
+        self.dotenv = os.path.join(self.folder, ".env")
+        self.has_dotenv = (self._root / self.dotenv).is_file()
+
+    @property
+    def variables(self) -> dict[str, str]:
+        """Values of all variables. Those of the stack come first, then those of the first `.env`."""
+        return {**dict(reversed(self._from_files)), **self._given}
+
+    @property
+    def unread(self) -> str:
+        """Note about an override file that Compose would read by itself; empty without one."""
+        stem, suffix = os.path.splitext(self.first)
+        override = f"{stem}.override{suffix}"
+        if override in (*self._files, *self._texts) or not (self._root / override).is_file():
+            return ""
+        return f"{override} is not read; add it to `files` of the stack if you need it"
+
+    def read(self) -> Reading:
+        """Return Compose's reading.
+
+        :raises SettingsError: a file is missing or wrong.
+        """
+        self._read_variables(self.dotenv)
+        for path in self._files:
+            self._follow(path, self.folder)
+        # An external secret may be too long for a variable.
+        external = {name for document in self.documents for name in _external_secrets(document)}
+        used = {name for text in self._texts.values() for name in re.findall(r"\$\{?(\w+)", text)}
+        variables = {name: value for name, value in self._given.items() if name in used or name not in external}
+        here = self._root / self.folder
+        files = [os.path.relpath(self._root / path, here) for path in self._files]
+        reading = self._run(self.first, files, variables)
+        # Any other name is the rest of a value with a `$`.
+        if {*reading.unset} - used and not self._cut:
+            self._cut.append("a value in an `env_file`")
+        unset = tuple(name for name in reading.unset if name in used)
+        # Compose also names variables without effect, as in an inactive profile or an unused default.
+        with suppress(SettingsError):
+            filled = variables | dict.fromkeys(unset, "1")
+            if unset and self._run(self.first, files, filled).document == reading.document:
+                unset = ()
+        return replace(reading, unset=unset)
+
+    def _run(self, shown: str, files: list[str], variables: Mapping[str, str], text: str = "") -> Reading:
+        try:
+            return read_with_compose(
+                self._program, self._name.lower(), self._root / self.folder, files, variables, text, self._outputs
+            )
+        except OSError as error:
+            raise SettingsError([f"{shown}: Docker Compose cannot be started ({error.strerror})"]) from None
+        except SettingsError as error:
+            raise SettingsError([f"{shown}: {problem}" for problem in error.problems]) from None
+
+    def _read_variables(self, path: str) -> None:
+        """Have Compose parse a file of variables, if it exists. Version 2.26 has no command for that."""
+        if (self._root / path).is_file():
+            service = {"image": "none", "env_file": [escape(str((self._root / path).resolve()))]}
+            # A value that refers to another variable may differ between `${NAME}` and `env_file: .env`.
+            names = sorted(variables_in(self._root / path)) if path == self.dotenv else []
+            services = {"variables": {"image": "none", "environment": names}, "values": service}
+            text = write_document({"services": services})
+            try:
+                named = read_file(self._root / path).decode(errors="replace")
+            except OSError as error:
+                raise SettingsError([f"{path}: cannot be read ({error.strerror})"]) from None
+            variables = {name: value for name, value in self._given.items() if name in named}
+            reading = self._run(path, ["-"], variables, text)
+            for unset in reading.unset:
+                keys = re.findall(rf"^\s*(?:export\s+)?([\w.-]+)\s*=.*\$\{{?{unset}\b", named, re.MULTILINE)
+                self._cut += [f"{key} in {path}" for key in keys]
+            for reader in services:
+                found = reading.document["services"][reader].get("environment") or {}
+                self._from_files += [(name, value) for name, value in found.items() if value is not None]
+
+    def _follow(self, path: str, base: str) -> None:
+        """Read a Compose file and those that it names. Compose would download one that is not on this machine.
+
+        :param base: directory that its relative paths begin in.
+        """
+        if path in self._texts:
+            return
+        try:
+            text = decode(read_file(self._root / path))
+            check_aliases(text)
+            document = read_document(text)
+        except OSError as error:
+            what = f"cannot be read ({error.strerror}); allowed: a Compose file on this machine"
+            raise SettingsError([f"{path}: {what}"]) from None
+        except SettingsError as error:
+            raise SettingsError([f"{path}: {problem}" for problem in error.problems]) from None
+        self._texts[path] = text
+        self.documents.append(document)
+        for _, service in entries(document, "services"):
+            extends = service.get("extends")
+            for file in self._paths(base, extends.get("file") if isinstance(extends, Mapping) else None):
+                self._follow(file, os.path.dirname(file))
+        included = document.get("include")
+        for entry in included if isinstance(included, list) else ():
+            keys = entry if isinstance(entry, Mapping) else {"path": entry}
+            if files := self._paths(base, keys.get("path")):
+                (folder, *_) = self._paths(base, keys.get("project_directory")) or [os.path.dirname(files[0])]
+                for file in self._paths(base, keys.get("env_file")) or [os.path.join(folder, ".env")]:
+                    self._read_variables(file)
+                for file in files:
+                    self._follow(file, folder)
+
+    def _paths(self, base: str, written: Any) -> list[str]:
+        paths = [one for one in (written if isinstance(written, list) else [written]) if isinstance(one, str)]
+        return [os.path.normpath(os.path.join(base, substitute(text, self.variables))) for text in paths]
+
+    def unused(self, secret: str, document: Mapping[str, Any]) -> str:
+        """Return why the value of a secret would reach no service; empty if it does."""
+        if ((document.get("secrets") or {}).get(secret) or {}).get("file"):
+            return "has a `file` in the Compose file"
+        name = re.compile(rf"(?<![\w.-]){re.escape(secret)}(?![\w.])")
+        is_named = any(map(name.search, self._texts.values()))
+        # Through a file of variables.
+        is_passed = write_document(self._secrets[secret])[1:-1] in write_document(document)
+        return "" if is_named or is_passed else "is in none of the files"
+
+    def notes(self, reading: Reading) -> Iterator[str]:
+        if reading.unset:
+            yield f"variables without a value are empty: {', '.join(reading.unset)}"
+        for what in self._cut:
+            yield f"{what} loses the word after its `$`, which is no variable; single quotes around the value keep it"
+        if not self.has_dotenv:
+            known = {*self.variables, *FIXED_VARIABLES, "COMPOSE_PROJECT_NAME"}
+            yield from used_defaults(self.documents, known, self.dotenv)
+        if self.unread:
+            yield self.unread
+        listed = self._paths(self.folder, re.findall("[^:]+", self.variables.get("COMPOSE_FILE", "")))
+        if listed and listed != self._files:
+            yield "COMPOSE_FILE has no effect; list its files in `files` of the stack"
+        used = {name for document in self.documents for name in _container_variables(document)}
+        for name in sorted(used & FIXED_VARIABLES.keys() - self._given.keys()):
+            yield (
+                f"${name} is `{FIXED_VARIABLES[name]}`, not the value of your shell. Set it in `environment` of the "
+                f"stack, or write $${name} for the variable of the container"
+            )
+
+    def source(self, result: Translated | None = None) -> Source:
+        """Return the stack. Without a result, it only knows the values to keep out of messages."""
+        document = result.document if result else {}
+        names = [f"{self._name}_{name}" for section in document.values() for name in section]
+        # Such a value gives nothing away, and would hide names that do not come from it.
+        public = "\n".join([*self._texts.values(), *self._environment.values(), *self._texts, *names, "true false"])
+        private = (*self._secrets.items(), *self._from_files)
+        services = document.get("services", {}).values()
+        commands = "\n".join(word for one in services for key in ("command", "entrypoint") for word in one.get(key, ()))
+        return Source(
+            self._name,
+            {"compose.json": write_document(escape(document))},
+            result.attached if result else {},
+            secrets=self._secrets,
+            written=self._texts,
+            hidden=_names_by_value(
+                ((name, form) for name, value in private for form in _forms(value, commands)), public
+            ),
+            unshown=_names_by_value(self._from_env_files(document), public),
+            used_dotenv=self.dotenv if variables_in(self._root / self.dotenv) else "",
+            missing_dotenv="" if self.has_dotenv else self.dotenv,
+            unread=self.unread,
+            faults=tuple(result.faults) if result else (),
+            unretried=frozenset(result.unretried if result else ()),
+        )
+
+    def _from_env_files(self, document: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+        """Yield the variables that a service does not assign itself. Compose does not tell where a value is from."""
+        if not any("env_file" in text for text in self._texts.values()):
+            return
+        assigned = {pair for written in self.documents for pair in _assigned(written)}
+        for service, keys in entries(document, "services"):
+            for name, value in keys.get("environment", {}).items():
+                if value and (service, name) not in assigned:
+                    yield name, value
+
+
+def _names_by_value(variables: Iterable[tuple[str, str]], public: str) -> dict[str, str]:
+    """Return the names of the variables that have each value, except for the values in a public text."""
+    names: dict[str, set[str]] = {}
+    for name, value in variables:
+        if value not in public:
+            names.setdefault(value, set()).add(name)
+    return {value: "|".join(sorted(equal)) for value, equal in names.items()}
+
+
+def _assigned(document: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    """Yield the service and the name of each variable that has a value in `environment`."""
+    for service, keys in entries(document, "services"):
+        given = keys.get("environment")
+        if isinstance(given, Mapping):
+            yield from ((service, name) for name, value in given.items() if value)
+        else:
+            yield from ((service, text.partition("=")[0]) for text in texts(given) if "=" in text)
+
+
+def _forms(value: str, commands: str) -> Iterator[str]:
+    """Yield a value as the result may have it: whole, safe from Swarm's templates, and as the words of a command."""
+    yield from (value, value.replace("{{", '{{"{{"}}'))
+    # Depending on the quotes around the variable, Compose splits a value or drops these characters.
+    words = re.split(r"""[\s"'\\;&|<>]""", value)
+    with suppress(ValueError):
+        words += shlex.split(value)
+    words += [value.replace(sign, "") for sign in "\\'\""]
+    yield from (word for word in words if word in commands)
+
+
+def _container_variables(document: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the variables whose values reach a container, unlike those in paths of this machine."""
+    for _, service in entries(document, "services"):
+        keys = ("command", "entrypoint", "environment", "healthcheck", "labels", "working_dir")
+        for text in texts([service.get(key) for key in keys]):
+            yield from re.findall(r"\$\{?(\w+)", text.replace("$$", ""))
+
+
+def _external_secrets(document: Mapping[str, Any]) -> Iterator[str]:
+    return (name for name, entry in entries(document, "secrets") if entry.get("external"))
+
+
+def _read_local(root: Path, folder: str, written: str) -> Local:
+    """Read a file, or the files below a directory unless they are too many for configs."""
+    path = os.path.normpath(os.path.join(folder, written))
+    top = root / path
+    if written.startswith("~"):
+        return Local(written, error="it is in a home directory")
+    try:
+        if not top.is_dir():
+            return Local(path, {"": _read_one(top)})
+        found = list(islice(_files_below(top), MOST_FILES + 1))
+        if len(found) > MOST_FILES:
+            return Local(path, is_directory=True, error=f"it has more than {MOST_FILES} files")
+        if any(file.stat().st_size >= LARGEST_CONFIG for file in found):
+            return Local(path, is_directory=True, error=TOO_LARGE)
+        return Local(path, {str(file.relative_to(top)): _read_one(file) for file in sorted(found)}, is_directory=True)
+    except OSError as error:
+        is_missing = isinstance(error, FileNotFoundError) and not top.exists()
+        return Local(path, is_directory=os.path.isdir(top), error=str(error.strerror), is_missing=is_missing)
+
+
+def _files_below(folder: Path) -> Iterator[Path]:
+    for entry in folder.iterdir():
+        yield from _files_below(entry) if entry.is_dir() else [entry]
+
+
+def _read_one(path: Path) -> LocalFile:
+    mode = path.stat().st_mode
+    # To open a pipe would wait forever.
+    if not path.is_file():
+        raise OSError(0, f"{path.name} is not a regular file")
+    return LocalFile(read_file(path), is_executable=bool(mode & 0o100), is_private=not mode & 0o044)

@@ -1,0 +1,1 @@
+"""What keys and labels add to a service: routes, schedules, volumes, and the order and safety of its updates."""

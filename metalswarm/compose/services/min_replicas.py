@@ -1,0 +1,96 @@
+"""The label with which a service keeps a number of healthy replicas: its rules, and its lines in a preview."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING, Any
+
+from metalswarm.compose.services.safe_updates import is_meant_to_end
+from metalswarm.compose.services.volumes import UPDATE_KEYS
+
+if TYPE_CHECKING:
+    from metalswarm.compose.checked import CheckedService
+
+MIN_REPLICAS = "metalswarm.min-replicas"
+
+_PATH = ("deploy", "labels", MIN_REPLICAS)
+
+
+def minimum_in(labels: Mapping[str, Any]) -> int:
+    """Return 0 for a service without a valid label."""
+    value = str(labels.get(MIN_REPLICAS, ""))
+    return int(value) if value.isascii() and value.isdigit() else 0
+
+
+def minimums_in(stack: str, document: Mapping[str, Any]) -> dict[str, int]:
+    """Return the minimum of each service that has one, by its name in Docker."""
+    deploys = {name: service.get("deploy") or {} for name, service in (document.get("services") or {}).items()}
+    found = {f"{stack}_{name}": minimum_in(deploy.get("labels") or {}) for name, deploy in deploys.items()}
+    return {name: minimum for name, minimum in found.items() if minimum}
+
+
+def healthy_replicas(count: int) -> str:
+    return f"{count} healthy replica{'' if count == 1 else 's'}"
+
+
+def check_minimum(service: CheckedService) -> Iterator[str]:
+    """Refuse settings with which the minimum cannot be kept, and yield warnings."""
+    if MIN_REPLICAS in (service.settings.get("labels") or {}):
+        service.refuse(_PATH[1:], "is a label of the container", "the same label under `deploy.labels`")
+    labels = service.deploy.get("labels") or {}
+    if MIN_REPLICAS not in labels:
+        return
+    if not (minimum := minimum_in(labels)):
+        service.refuse(_PATH, "is no number of replicas", "a whole number from 1", value=labels[MIN_REPLICAS])
+    elif is_meant_to_end(service.settings):
+        service.refuse(_PATH, "does not fit a service whose tasks end", "the label in a service that keeps running")
+    elif service.mode == "replicated":
+        _check_replicas(service, minimum)
+    elif service.tasks <= minimum:  # no refusal, because hosts may have been lost
+        yield (
+            f"{service.stack.name}: warning: {service.name} needs {healthy_replicas(minimum)} and has hosts for "
+            f"{service.tasks}, which blocks its releases and drains. Add a host, or lower {MIN_REPLICAS}"
+        )
+    for key in UPDATE_KEYS if minimum else ():
+        _check_pace(service, key)
+
+
+def _check_replicas(service: CheckedService, minimum: int) -> None:
+    if service.tasks <= minimum:
+        what = f"leaves no replica to spare beside {MIN_REPLICAS}: {minimum}"
+        allowed = f"at least {minimum + 1}; or lower or remove the label"
+        service.refuse(("deploy", "replicas"), what, allowed, value=service.tasks)
+    if int((service.deploy.get("placement") or {}).get("max_replicas_per_node") or 0) != 1:
+        allowed = "`placement: {max_replicas_per_node: 1}`, or `mode: global`"
+        service.refuse(_PATH, "needs each replica on a host of its own", allowed)
+
+
+def _check_pace(service: CheckedService, key: str) -> None:
+    """Swarm does not know the label. It has to replace one task at a time, and stop at the first failure."""
+    settings, what = service.deploy.get(key) or {}, f"lets Swarm stop more replicas than {MIN_REPLICAS} allows"
+    if int(settings.get("parallelism", 1)) != 1:
+        service.refuse(("deploy", key, "parallelism"), what, "1", value=settings["parallelism"])
+    if settings.get("failure_action") == "continue":
+        allowed = "pause or rollback" if key == "update_config" else "pause"
+        service.refuse(("deploy", key, "failure_action"), what, allowed, value="continue")
+    if float(settings.get("max_failure_ratio") or 0):
+        service.refuse(("deploy", key, "max_failure_ratio"), what, "0", value=settings["max_failure_ratio"])
+
+
+def describe_release(service: str, minimum: int, *, is_recreated: bool) -> str:
+    if is_recreated:
+        return (
+            f"service {service} would lose all replicas at once, so the update will refuse. To accept that, remove "
+            f"{MIN_REPLICAS} for this update"
+        )
+    return (
+        f"the release of service {service} must leave {healthy_replicas(minimum)} at every moment; it waits for "
+        "that, or fails before it stops one"
+    )
+
+
+def describe_hosts(service: str, minimum: int) -> str:
+    return (
+        f"before its replica stops on a host, service {service} must have {healthy_replicas(minimum)} on other "
+        "hosts; the update waits for them, or stops there"
+    )

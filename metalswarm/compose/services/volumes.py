@@ -1,0 +1,282 @@
+"""Data that services keep on their hosts, and the constraint that binds a service to a volume."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from metalswarm.compose.syntax.constraints import NODE_LABELS
+from metalswarm.compose.syntax.names import PORTAINER
+from metalswarm.compose.syntax.objects import object_name
+
+__all__ = [
+    "BY_HAND",
+    "DISPOSABLE",
+    "HERE",
+    "NO_DATA",
+    "ONE_HOST",
+    "PINNED",
+    "SEVERAL_REPLICAS",
+    "SHARED",
+    "STAYS_WITH",
+    "UPDATE_KEYS",
+    "VOLUME_LABEL",
+    "Consumer",
+    "Mount",
+    "bound_volumes",
+    "consumers_in",
+    "custom_volumes",
+    "exclusive_mounts",
+    "is_pin",
+    "is_system_path",
+    "local_device",
+    "mounts_in",
+    "pin_of",
+    "with_volumes",
+    "without_shared_label",
+]
+
+VOLUME_LABEL, HERE = "metalswarm.volume.", "here"
+"""Prefix and value of the label of the node that has a volume. The volume's name follows the prefix."""
+BY_HAND = "deployed by hand"
+"""Obstacle of a service that is bound only when its host is drained or leaves."""
+DISPOSABLE = "metalswarm.disposable"
+"""Label of a volume. With the value `true`, its services are not bound to it."""
+SHARED = "metalswarm.shared"
+"""Label of a volume. With the value `true`, two versions of a service may write it at once."""
+PINNED = "metalswarm.pinned"
+"""Label of a service. With the value `true`, it stays on its host, which has the data of its bind mounts."""
+STAYS_WITH = "metalswarm.stays-with"
+"""Label of a service. All of its replicas run on the host of the volume or pin with this name in Docker."""
+SEVERAL_REPLICAS = "several replicas"
+"""Obstacle of a service that has no such label."""
+ONE_HOST = re.compile(r"\s*node\.(hostname|id|labels\.metalswarm\.host)\s*==")
+"""Beginning of a constraint that only one host meets."""
+UPDATE_KEYS = ("update_config", "rollback_config")
+"""Keys under `deploy` with an `order`. A bound service with an exclusive volume always gets `stop-first`."""
+
+_PIN = ".pinned"
+_PREFIX = f"{NODE_LABELS}{VOLUME_LABEL}"
+NO_DATA = (
+    *("/dev/", "/proc/", "/run/", "/sys/", "/var/run/", "/lib/modules/", "//"),
+    *("/etc/hosts/", "/etc/localtime/", "/etc/machine-id/", "/etc/resolv.conf/", "/etc/timezone/"),
+)
+_NAMESPACE = "com.docker.stack.namespace"
+
+
+def pin_of(service: str) -> str:
+    """Return the name of the volume that stands for the bind mounts of a pinned service. It never moves."""
+    return f"{service}{_PIN}"
+
+
+def is_pin(volume: str) -> bool:
+    return volume.endswith(_PIN)
+
+
+def bound_volumes(constraints: Iterable[str]) -> set[str]:
+    """Return the volumes to which placement constraints bind a service."""
+    return {one.removeprefix(_PREFIX).partition("=")[0].strip() for one in constraints if one.startswith(_PREFIX)}
+
+
+def with_volumes(constraints: Iterable[str], volumes: Iterable[str] = ()) -> tuple[str, ...]:
+    """Return the user's own placement constraints, followed by one for each volume."""
+    own = (one for one in constraints if not one.startswith(_PREFIX))
+    return (*own, *(f"{_PREFIX}{name} == {HERE}" for name in sorted(volumes)))
+
+
+@dataclass(frozen=True)
+class Mount:
+    """A mount of a service, from a Compose file or from the API.
+
+    :ivar source: name of the volume in Docker, or path on the host; empty for an anonymous volume.
+    """
+
+    kind: str
+    source: str
+    target: str
+    read_only: bool = False
+    driver: str = "local"
+    options: Mapping[str, str] = field(default_factory=dict)
+    labels: Mapping[str, str] = field(default_factory=dict)
+
+    @property
+    def is_plain_volume(self) -> bool:
+        """True for a volume with a fixed name and without mount options."""
+        return self.kind == "volume" and bool(self.source) and not self.options and "{{" not in self.source
+
+    @property
+    def is_shared(self) -> bool:
+        return self.labels.get(SHARED) == "true"
+
+
+@dataclass(frozen=True)
+class Consumer:
+    """A service with the data that it keeps on its hosts.
+
+    :ivar obstacle: why it cannot be bound to a host; empty if it can.
+    :ivar volumes: its named local volumes, except disposable ones.
+    :ivar written: those of `volumes` that it may write.
+    :ivar shared: the volumes in `written` that two of its versions may use at once.
+    :ivar other_data: descriptions of writable data outside named volumes.
+    :ivar constraints: without those that bind it.
+    :ivar cpus, memory: reservations of a task, in billionths of a CPU and in bytes.
+    :ivar ports: published in host mode, as in `80/tcp`.
+    :ivar labels: of each of `volumes`.
+    :ivar follows: the one of `volumes` that its label names. It need not mount that one.
+    :ivar tasks: number of its tasks on the host of that volume.
+    """
+
+    name: str
+    obstacle: str = ""
+    volumes: tuple[str, ...] = ()
+    written: tuple[str, ...] = ()
+    disposable: tuple[str, ...] = ()
+    other_data: tuple[str, ...] = ()
+    constraints: tuple[str, ...] = ()
+    cpus: int = 0
+    memory: int = 0
+    ports: tuple[str, ...] = ()
+    labels: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    follows: str = ""
+    tasks: int = 1
+    shared: tuple[str, ...] = ()
+
+    @property
+    def exclusive(self) -> tuple[str, ...]:
+        """The volumes that its old task must have left before a new task starts."""
+        return tuple(volume for volume in self.written if volume not in self.shared)
+
+    @property
+    def stops_first(self) -> bool:
+        """True if its binding overrides `order: start-first`."""
+        return bool(self.exclusive) and not self.obstacle
+
+    @property
+    def is_bindable(self) -> bool:
+        return bool(self.written) and not self.obstacle
+
+    def mounting(self, mounts: Iterable[Mount], labels: Mapping[str, str]) -> Consumer:
+        """Return the service with these mounts.
+
+        :param labels: of the service and of its containers.
+        """
+        named, disposable, other = [], [], []
+        if labels.get(PINNED) == "true":
+            named.append(Mount("volume", pin_of(self.name), ""))
+        if follows := labels.get(STAYS_WITH) or "":
+            named.append(Mount("volume", follows, "", read_only=True))
+        for mount in mounts:
+            if mount.kind not in ("bind", "volume") or mount.driver != "local":
+                continue
+            if mount.labels.get(DISPOSABLE) == "true":
+                disposable.append(mount.source)
+            elif mount.is_plain_volume:
+                named.append(mount)
+            # Portainer's agents mount the directory of all volumes in order to browse it.
+            elif not mount.read_only and self.name != f"{PORTAINER}_agent" and (what := _describe(mount)):
+                other.append(what)
+        written = [mount for mount in named if not mount.read_only]
+        return replace(
+            self,
+            volumes=_sources(named),
+            written=_sources(written),
+            shared=_sources(mount for mount in written if mount.is_shared),
+            follows=follows,
+            disposable=tuple(disposable),
+            other_data=tuple(other),
+            labels={mount.source: mount.labels for mount in named if mount.labels},
+        )
+
+
+def _sources(mounts: Iterable[Mount]) -> tuple[str, ...]:
+    return tuple(sorted({mount.source for mount in mounts}))
+
+
+def exclusive_mounts(mounts: Iterable[Mount]) -> list[Mount]:
+    """Return the mounts whose data two versions must not write at once, whether or not it is bound to a host."""
+    written = (mount for mount in mounts if not mount.read_only and not mount.is_shared)
+    return [mount for mount in written if mount.kind == "volume" or (mount.kind == "bind" and _describe(mount))]
+
+
+def without_shared_label(volume: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the definition of a volume without that label, which also works for a volume that exists already."""
+    labels = {key: value for key, value in (volume.get("labels") or {}).items() if key != SHARED}
+    others = {key: value for key, value in volume.items() if key != "labels"}
+    return {**volume, "labels": labels} if labels else others
+
+
+def local_device(options: Mapping[str, str]) -> str:
+    """Return the path on the host that a volume with these options mounts; empty if there is none."""
+    device = str(options.get("device", ""))
+    return device if device.startswith("/") and not device.startswith("//") else ""
+
+
+def is_system_path(path: str) -> bool:
+    """Return True if a path of a host holds no data."""
+    return f"{path}/".startswith(NO_DATA) or path.endswith((".sock", ".socket"))
+
+
+def _describe(mount: Mount) -> str:
+    """Describe a mount that cannot be bound. Return an empty string if it keeps no data on the host."""
+    if mount.kind == "bind":
+        return "" if is_system_path(mount.source) else f"bind mount {mount.source}"
+    if device := local_device(mount.options):
+        return f"volume {mount.source} on {device}"
+    if mount.options.get("device"):  # NFS, CIFS, tmpfs
+        return ""
+    return f"volume {mount.source}" if mount.source else f"anonymous volume {mount.target}"
+
+
+def consumers_in(stack: str, normal: Mapping[str, Any]) -> Iterator[Consumer]:
+    """Yield the services of a Docker stack.
+
+    :param normal: result of `docker stack config`.
+    """
+    for name, service in (normal.get("services") or {}).items():
+        deploy = service.get("deploy") or {}
+        reserved = (deploy.get("resources") or {}).get("reservations") or {}
+        labels = {**(service.get("labels") or {}), **(deploy.get("labels") or {})}
+        replicas = int(deploy.get("replicas", 1))
+        several = SEVERAL_REPLICAS if replicas > 1 and not labels.get(STAYS_WITH) else ""
+        yield Consumer(
+            f"{stack}_{name}",
+            obstacle="global service" if str(deploy.get("mode")).startswith("global") else several,
+            constraints=with_volumes((deploy.get("placement") or {}).get("constraints") or ()),
+            cpus=int(float(reserved.get("cpus") or 0) * 1e9),
+            memory=int(reserved.get("memory") or 0),
+            ports=tuple(
+                f"{port['published']}/{port.get('protocol') or 'tcp'}"
+                for port in service.get("ports") or ()
+                if port.get("mode") == "host" and port.get("published")
+            ),
+            tasks=1 if several else max(replicas, 1),
+        ).mounting(mounts_in(stack, normal, service), labels)
+
+
+def custom_volumes(stack: str, normal: Mapping[str, Any]) -> set[str]:
+    """Return the volumes with another driver or with mount options that the services of a Docker stack mount."""
+    services = (normal.get("services") or {}).values()
+    mounts = (_mount(stack, normal, one) for service in services for one in service.get("volumes") or ())
+    return {one.source for one in mounts if one.driver != "local" or one.options}
+
+
+def mounts_in(stack: str, normal: Mapping[str, Any], service: Mapping[str, Any]) -> list[Mount]:
+    """Return the mounts of one service of a Docker stack."""
+    return [_mount(stack, normal, given) for given in service.get("volumes") or ()]
+
+
+def _mount(stack: str, normal: Mapping[str, Any], given: Mapping[str, Any]) -> Mount:
+    source = str(given.get("source") or "")
+    mount = Mount(given.get("type") or "volume", source, given.get("target", ""), bool(given.get("read_only")))
+    if mount.kind != "volume" or not source:
+        return mount
+    entry = (normal.get("volumes") or {}).get(source) or {}
+    return replace(
+        mount,
+        source=object_name(stack, "volumes", source, normal),
+        driver=entry.get("driver") or "local",
+        options=entry.get("driver_opts") or {},
+        labels={**(entry.get("labels") or {}), **({} if entry.get("external") else {_NAMESPACE: stack})},
+    )

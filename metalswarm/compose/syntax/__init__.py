@@ -1,0 +1,1 @@
+"""The language of Compose files: documents, variables, constraints and names."""

@@ -1,0 +1,1 @@
+"""Translation of a Compose project for Swarm, with `compose: true`."""

@@ -1,0 +1,90 @@
+"""Notes about a Compose project that need its files as they are written, and not only Compose's reading."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import Any
+
+from metalswarm.cluster.preview import names_in_short
+from metalswarm.compose.syntax.document import entries, texts
+from metalswarm.compose.syntax.names import WARNING
+from metalswarm.compose.translating.translated import Translated
+from metalswarm.settings.spec import DockerStackSpec
+
+_WITH_DEFAULT = re.compile(r"\$\{(\w+):?-[^}]")
+_SECRET_NAME = re.compile("PASS|SECRET|TOKEN|KEY", re.IGNORECASE)
+# Servers that filter or log by the client's address: FTP, SSH, mail, DNS, HTTPS, syslog and SIP.
+_ADDRESS_MATTERS = frozenset((21, 22, 25, 53, 110, 143, 443, 465, 514, 587, 601, 853, 993, 995, 5060, 5061, 6514))
+
+
+def used_defaults(documents: Sequence[Mapping[str, Any]], known: Collection[str], dotenv: str) -> Iterator[str]:
+    """Name the variables that get their default in a project without `.env`, likely passwords first."""
+    values = (text.replace("$$", "") for document in documents for text in texts(document))
+    unset = {name for text in values for name in _WITH_DEFAULT.findall(text) if name not in known}
+    if unset:
+        names = names_in_short(sorted(unset, key=lambda name: (not _SECRET_NAME.search(name), name)))
+        yield f"there is no {dotenv}, so the defaults of {names} are used. Create it, empty if they are right"
+
+
+def undecodable_values(result: Translated, variables: Mapping[str, str]) -> Iterator[str]:
+    """Name the variables in which Compose has replaced bytes that are not UTF-8."""
+    environments = [variables, *(keys.get("environment", {}) for _, keys in entries(result.document, "services"))]
+    damaged = {name for values in environments for name, value in values.items() if "\ufffd" in (value or "")}
+    if damaged:
+        names = names_in_short(sorted(damaged))
+        yield f"{WARNING}characters are lost in {names}. Save `.env` and each `env_file` as UTF-8"
+
+
+def hidden_clients(
+    result: Translated, documents: Sequence[Mapping[str, Any]], renamed: Mapping[str, str]
+) -> Iterator[str]:
+    """Name the ports whose servers are likely to miss the addresses of their clients.
+
+    :param renamed: the name in the files of each renamed service.
+    """
+    # Compose reports `mode: ingress` also where the file has no mode.
+    decided = {name for document in documents for name, keys in entries(document, "services") if _has_port_mode(keys)}
+    for name, keys in entries(result.document, "services"):
+        ports = [port for port in keys.get("ports", ()) if _misses_addresses(port)]
+        if ports and renamed.get(name, name) not in decided:
+            numbers = names_in_short([*dict.fromkeys(str(port["published"]) for port in ports)])
+            example = ", ".join(f"{key}: {ports[0][key]}" for key in ("target", "published", "protocol"))
+            yield (
+                f"{name} does not see its clients' addresses on port {numbers}. Write `{{{example}, mode: host}}` "
+                "to publish a port only on its host, or `mode: ingress` to keep this"
+            )
+
+
+def _has_port_mode(service: Mapping[str, Any]) -> bool:
+    return any(isinstance(port, Mapping) and "mode" in port for port in service.get("ports") or ())
+
+
+def _misses_addresses(port: Mapping[str, Any]) -> bool:
+    if port.get("mode") == "host" or "published" not in port:
+        return False
+    return port.get("protocol") == "udp" or not _ADDRESS_MATTERS.isdisjoint((port["target"], port["published"]))
+
+
+def build_commands(result: Translated, spec: DockerStackSpec) -> Iterator[str]:
+    """Give the commands that bring the images of services with `build` to the hosts."""
+    built = [name for name, keys in entries(result.read, "services") if keys.get("build")]
+    images = sorted({result.document["services"][name]["image"] for name in built})
+    if spec.build or not images:
+        return
+    files = [word for path in spec.files for word in ("-f", path)]
+    commands = [["docker", "compose", "-p", result.stack.lower(), *files, "build"]]
+    commands += [["docker", "push", image] for image in images if names_registry(image)]
+    if local := [image for image in images if not names_registry(image)]:
+        commands.append(["metalswarm", "image", "push", *local])
+    variables = ", with the stack's variables in your shell" if spec.environment or spec.secrets else ""
+    yield (
+        f"Swarm builds no images, and would pull those of {names_in_short(built)} by name. Set `build: true` in the "
+        "stack, or first run "
+        f"`{' && '.join(map(shlex.join, commands))}`{variables}"
+    )
+
+
+def names_registry(image: str) -> bool:
+    return bool(re.match(r"([^/]*[.:][^/]*|localhost)/", image))

@@ -1,0 +1,169 @@
+"""The document for Swarm while it is translated from Compose's reading, with all that the user must be told."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from metalswarm.compose.services.volumes import Consumer, Mount, consumers_in, mounts_in
+from metalswarm.compose.source import Fault
+from metalswarm.settings.problems import Path
+
+__all__ = ["LARGEST_CONFIG", "MOST_FILES", "TOO_LARGE", "Local", "LocalFile", "Service", "Translated"]
+
+LARGEST_CONFIG = 1000 * 1024
+TOO_LARGE = f"a config holds less than {LARGEST_CONFIG // 1024} KiB"
+MOST_FILES = 50
+"""Number of files in a directory that becomes configs."""
+
+
+@dataclass(frozen=True)
+class LocalFile:
+    """A file on this machine."""
+
+    content: bytes = field(repr=False)
+    is_executable: bool = False
+    is_private: bool = False
+
+
+@dataclass(frozen=True)
+class Local:
+    """A file or directory on this machine that a Compose file names.
+
+    :ivar path: relative to the project's folder, or absolute.
+    :ivar files: by their path below the directory; a single file has an empty one.
+    :ivar error: why it was not read.
+    """
+
+    path: str
+    files: Mapping[str, LocalFile] = field(default_factory=dict)
+    is_directory: bool = False
+    error: str = ""
+    is_missing: bool = False
+
+
+@dataclass
+class Translated:
+    """A Docker stack in translation.
+
+    :ivar read: Compose's reading.
+    :ivar local: files and directories by their path in `read`.
+    :ivar attached: content of secrets and configs, by their path in `document`.
+    :ivar ignored: keys without an equivalent that a service can run without, with the services that have them.
+    :ivar suggested: names of the volumes that refusals suggest, by the local path that each replaces.
+    :ivar may_end: services that look like setup steps, but stay services.
+    :ivar unretried: see :func:`metalswarm.compose.translating.translation.without_retries`.
+    :ivar adapt: see :meth:`adapts`.
+    :ivar risks: what goes wrong in Swarm without the adaptations.
+    """
+
+    stack: str
+    read: Mapping[str, Any] = field(repr=False)
+    local: Mapping[str, Local] = field(repr=False)
+    document: dict[str, dict[str, Any]] = field(default_factory=dict, repr=False)
+    attached: dict[str, bytes] = field(default_factory=dict, repr=False)
+    ignored: dict[str, list[str]] = field(default_factory=dict)
+    suggested: dict[str, str] = field(default_factory=dict, repr=False)
+    notes: list[str] = field(default_factory=list)
+    faults: list[Fault] = field(default_factory=list, repr=False)
+    may_end: list[str] = field(default_factory=list)
+    unretried: list[str] = field(default_factory=list)
+    adapt: bool = True
+    risks: list[str] = field(default_factory=list)
+
+    def adapts(self, risk: str) -> bool:
+        """Note a risk, and return True if the document may be changed to avoid it.
+
+        Each rule that changes a document that release 0.4 has accepted must ask, because services would restart.
+        """
+        self.risks.append(risk)
+        return self.adapt
+
+    @property
+    def external_volumes(self) -> set[str]:
+        """Names in Docker of the volumes that the stack does not create."""
+        volumes = self.document.get("volumes", {})
+        return {entry.get("name", name) for name, entry in volumes.items() if entry.get("external")}
+
+    def refuse(self, path: Path, what: str, allowed: str, value: Any = ...) -> None:
+        self.faults.append(Fault(path, what, allowed, value))
+
+    def ignore(self, key: str, owner: str) -> None:
+        if owner not in (owners := self.ignored.setdefault(key, [])):
+            owners.append(owner)
+
+    def section(self, kind: str) -> dict[str, Any]:
+        return self.document.setdefault(kind, {})
+
+
+@dataclass(frozen=True)
+class Service:
+    """A service in translation.
+
+    :ivar read: Compose's reading of it.
+    :ivar keys: its settings for Swarm.
+    """
+
+    stack: Translated
+    name: str
+    read: Mapping[str, Any] = field(repr=False)
+    keys: dict[str, Any] = field(default_factory=dict, repr=False)
+
+    @property
+    def labels(self) -> Mapping[str, str]:
+        """Labels of the service and of its containers."""
+        return {**self.keys.get("labels", {}), **self.keys.get("deploy", {}).get("labels", {})}
+
+    @property
+    def replicas(self) -> int:
+        return int(self.keys.get("deploy", {}).get("replicas", 1))
+
+    @property
+    def is_global(self) -> bool:
+        return str(self.keys.get("deploy", {}).get("mode")).startswith("global")
+
+    @property
+    def mounts(self) -> list[Mount]:
+        return mounts_in(self.stack.stack, self.stack.document, self.keys)
+
+    @property
+    def consumer(self) -> Consumer:
+        """The service's data, as far as it is translated."""
+        return next(consumers_in(self.stack.stack, {**self.stack.document, "services": {self.name: self.keys}}))
+
+    def free_name(self, purpose: str, taken: Collection[str]) -> str:
+        """Return a name for a new object of this service."""
+        first = name = re.sub(r"[^A-Za-z0-9]+", "-", f"{self.name}-{purpose}").strip("-")
+        count = 1
+        while name in taken:
+            count += 1
+            name = f"{first}-{count}"
+        return name
+
+    def new_volume(self, purpose: str) -> str:
+        """Add a volume to the stack, and return its name in the document."""
+        volumes = self.stack.section("volumes")
+        name = self.free_name(purpose, volumes)
+        volumes[name] = {}
+        return name
+
+    def at(self, *path: str) -> dict[str, Any]:
+        """Return a map of its settings for Swarm; a missing one is added."""
+        found = self.keys
+        for key in path:
+            found = found.setdefault(key, {})
+        return found
+
+    def add(self, key: str, entry: Any) -> None:
+        self.keys.setdefault(key, []).append(entry)
+
+    def refuse(self, key: str, what: str, allowed: str, value: Any = ...) -> None:
+        self.stack.refuse(("services", self.name, *key.split(".")), what, allowed, value)
+
+    def ignore(self, key: str) -> None:
+        self.stack.ignore(key, self.name)
+
+    def note(self, text: str) -> None:
+        self.stack.notes.append(text)

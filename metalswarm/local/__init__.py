@@ -1,0 +1,1 @@
+"""This workstation: its files, processes and cache, and the installed manual."""

@@ -1,0 +1,1 @@
+"""The debug log, and the log of an update."""

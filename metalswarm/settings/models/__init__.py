@@ -1,0 +1,1 @@
+"""The stack file and the inventory as the user writes them."""

@@ -1,0 +1,1 @@
+"""Reading of settings from files, and from a program."""

@@ -1,0 +1,1 @@
+"""The secrets of a stack: profiles, seeds, and settings that the user has encrypted."""

@@ -1,0 +1,107 @@
+"""Settings of the Docker Engine, and of Docker stacks."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Annotated, Any, Literal
+
+from metalswarm.settings.values.fields import Line, Positive, Profile, Text, Url
+from metalswarm.settings.values.rules import Rules, Setting, problem
+
+if TYPE_CHECKING:
+    from pydantic import GetJsonSchemaHandler
+    from pydantic.json_schema import JsonSchemaValue
+    from pydantic_core import CoreSchema
+
+__all__ = ["DATA_ROOT", "DockerSpec", "DockerStack", "DockerStackSpec", "StackName"]
+
+DATA_ROOT = "/var/lib/docker"
+"""Folder of an engine's data, unless daemon.json has `data-root`."""
+
+
+def _package_version(value: str) -> str:
+    if not re.fullmatch(r"[A-Za-z0-9.+:~*?-]+", value):
+        raise problem("is not a package version", 'a version or a glob in quotes, like "20.10.24*"')
+    return value
+
+
+@dataclass(frozen=True)
+class DockerSpec(Setting):
+    """The Docker Engine of a host.
+
+    :ivar package: package name in the host's distribution ("docker.io", "docker-ce").
+    :ivar version: version or glob ("20.10.24*"), as the package manager matches it.
+    :ivar daemon: more keys for daemon.json.
+    :ivar keep_images: remove unused images daily, except for this many tags of each repository; default: keep all.
+    :ivar refuse_host_certificates: restart the engines that release 0.3 or earlier has started, so that they refuse the
+        certificates of hosts, as all other engines do.
+    :ivar repository: URL of Docker's package repositories or of a mirror, for hosts without a source of docker-ce.
+    """
+
+    package: Annotated[str, Rules(pattern=r"^[a-z0-9][a-z0-9.+-]+$")] = "docker.io"
+    version: Annotated[str, Rules(_package_version)] = "*"
+    daemon: Mapping[str, Any] = field(default_factory=dict)
+    keep_images: Positive | None = field(default=None, kw_only=True)
+    refuse_host_certificates: bool = field(default=False, kw_only=True)
+    repository: Url = field(default="https://download.docker.com/linux", kw_only=True)
+
+    @property
+    def data_root(self) -> str:
+        """`data-root` of the settings. A kept engine may have another one."""
+        return str(self.daemon.get("data-root", DATA_ROOT))
+
+
+def _one_file(value: Any) -> Any:
+    if value in ("", []):
+        raise problem("is empty", "at least one Compose file")
+    return [value] if isinstance(value, str) else value
+
+
+def _stack(value: Any) -> Any:
+    return {"files": value} if isinstance(value, str | list) else value
+
+
+_FILES = {"anyOf": [{"type": "string"}, {"type": "array", "items": {"type": "string"}, "minItems": 1}]}
+_ObjectName = Annotated[str, Rules(pattern=r"^[A-Za-z0-9][A-Za-z0-9_.-]*$")]
+_VariableName = Annotated[str, Rules(pattern=r"^[A-Za-z_][A-Za-z0-9_]*$")]
+StackName = Annotated[str, Rules(pattern=r"^[A-Za-z0-9]([A-Za-z0-9_-]*[A-Za-z0-9])?$", max_length=50)]
+
+
+@dataclass(frozen=True)
+class DockerStackSpec(Setting):
+    """A Docker stack: the path of its Compose file, or a map.
+
+    :ivar files: Compose files, relative to the project's folder; later ones are merged into the first.
+    :ivar environment: values of variables in the files.
+    :ivar secrets: profiles of secrets, by the name of a variable or of an external secret in the files.
+    :ivar compose: true reads the files with Docker Compose and translates them for Swarm. false reads them as
+        `docker stack` does; so does the default, which warns of differences.
+    :ivar adapt: with `compose: true`, also translate what means something else in Swarm, such as shared paths and
+        health checks. By default, only a Docker stack that already runs without this is left as it is.
+    :ivar one_host: with `compose: true`, keep all services on one host.
+    :ivar build: with `compose: true`, an update builds and delivers the images of services with `build`.
+    :ivar builder: the Docker Engine that builds, on this machine or on a host. Default: this machine's, if
+        it is running.
+    :ivar consul: true gives all services the addresses and the CA of the cluster's Consul, and a token for the keys
+        of this stack. A list gives them to these services only.
+    """
+
+    files: Annotated[tuple[Line, ...], Rules(before=_one_file, schema=_FILES)]
+    environment: Mapping[_VariableName, Text] = field(default_factory=dict, repr=False)
+    secrets: Mapping[_ObjectName, Profile] = field(default_factory=dict)
+    compose: bool | None = field(default=None, kw_only=True)
+    adapt: bool | None = field(default=None, kw_only=True)
+    one_host: bool = field(default=False, kw_only=True)
+    build: bool = field(default=False, kw_only=True)
+    builder: Literal["local", "cluster"] | None = field(default=None, kw_only=True)
+    consul: bool | tuple[_ObjectName, ...] = field(default=False, kw_only=True)
+
+    @classmethod
+    def __get_pydantic_json_schema__(cls, core: CoreSchema, handler: GetJsonSchemaHandler) -> JsonSchemaValue:
+        of_map = handler.resolve_ref_schema(super().__get_pydantic_json_schema__(core, handler))
+        return {"anyOf": [*_FILES["anyOf"], dict(of_map)]}
+
+
+DockerStack = Annotated[DockerStackSpec, Rules(before=_stack)]

@@ -1,0 +1,1 @@
+"""New settings files, and edits of existing ones."""

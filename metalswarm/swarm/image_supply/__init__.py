@@ -1,0 +1,1 @@
+"""Images for the hosts that will need them."""

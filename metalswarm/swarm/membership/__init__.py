@@ -1,0 +1,1 @@
+"""Joining, draining and leaving a swarm."""

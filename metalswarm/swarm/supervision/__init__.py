@@ -1,0 +1,1 @@
+"""Waits for services, rebalancing, and advice for services that do not run."""

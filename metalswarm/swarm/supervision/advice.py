@@ -1,0 +1,325 @@
+"""Next steps for a service that does not run, from the error of its tasks and from the rest of its swarm."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from metalswarm.advice import Problem, on_host
+from metalswarm.cluster.preview import names_in_short
+from metalswarm.compose.services.volumes import VOLUME_LABEL, bound_volumes, with_volumes
+from metalswarm.compose.syntax.names import BUILT_LABEL, FOR_HOSTS
+from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
+from metalswarm.docker.image import full_name
+from metalswarm.settings.spec import Availability, ClusterSpec, Fleet, HostSpec
+from metalswarm.settings.validate import natural
+from metalswarm.swarm.redundancy.count import Redundancy
+from metalswarm.swarm.spec import NAMESPACE
+from metalswarm.swarm.tasks.listing import read_candidates, service_of
+from metalswarm.swarm.tasks.placement import NodeCandidate, Service, Task, fits
+
+__all__ = [
+    "STAYS_CLOSED",
+    "PortProblem",
+    "SwarmServices",
+    "advise",
+    "missing_hosts",
+    "needs_login",
+    "pull_advice",
+    "read_swarm",
+    "settings_of",
+]
+
+STAYS_CLOSED = "new tasks have not corrected that"
+"""Cause of a failed release whose ports a node does not forward."""
+
+# An answer of Docker, not of the registry. Sources: Go's packages net, net/http and crypto/tls.
+_NO_REGISTRY = r"dial |lookup |timeout|refused|no route|unreachable|EOF|reset by peer|handshake|certificate|exceeded"
+_NO_LOGIN = r"denied|unauthorized|authentication|login"
+_LIMITED = r"(?i)too ?many ?requests|rate limit|(?:status|code|HTTP):? 429\b"
+_FAULTY = r"(?i)internal server error|bad gateway|unavailable|gateway time|(?:status|code|HTTP):? 5\d\d\b"
+_NO_SPACE = r"no space left"
+_NO_GOSSIP = (
+    "run `metalswarm doctor`, which checks the ports between the hosts. If it finds nothing, restart Docker Engine on "
+    "the named hosts, which restarts the containers there"
+)
+# Longest list of hosts in one advice.
+_SHOWN = 5
+
+
+@dataclass(frozen=True)
+class PortProblem(Problem):
+    """A problem with the published ports of a service.
+
+    :ivar is_warning: the ports could not be checked, or a host's kernel is unable to forward them.
+    """
+
+    is_warning: bool = False
+
+
+@dataclass(frozen=True)
+class SwarmServices:
+    """Services of a swarm, as its managers list them, and what the settings say about them.
+
+    :ivar tasks: by the service's ID.
+    :ivar digests: of the services' settings, by name.
+    :ivar hosts: of the cluster in the settings, by name.
+    :ivar files: first Compose file of each Docker stack, by the stack's name.
+    :ivar manager: host of the manager that was asked.
+    :ivar unsupplied: hosts that lack the built image of a service, by its name.
+    :ivar closed_ports, redundancy, unlisted: by the service's name.
+    """
+
+    entries: Sequence[Mapping[str, Any]] = ()
+    tasks: Mapping[str, Sequence[Task]] = field(default_factory=dict)
+    nodes: Sequence[NodeCandidate] = ()
+    digests: Mapping[str, str] = field(default_factory=dict)
+    hosts: Mapping[str, HostSpec] = field(default_factory=dict, repr=False)
+    files: Mapping[str, str] = field(default_factory=dict)
+    manager: str = ""
+    unsupplied: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    closed_ports: Mapping[str, PortProblem] = field(default_factory=dict)
+    redundancy: Mapping[str, Redundancy] = field(default_factory=dict)
+    unlisted: Mapping[str, Problem] = field(default_factory=dict)
+
+
+def read_swarm(api: DockerApi, fleet: Fleet | None = None, cluster: str = "") -> SwarmServices:
+    """Read the services and nodes of a swarm for :func:`advise`.
+
+    :param fleet: settings; without them, an advice names no file.
+    :param cluster: its id.
+    """
+    settings = settings_of(fleet, fleet.clusters.get(cluster)) if fleet else {}
+    try:
+        return SwarmServices(api.services(), nodes=read_candidates(api), manager=api.host, **settings)
+    except (EngineSilent, EngineUnready):  # the manager stopped after the error that needs an advice
+        return SwarmServices(manager=api.host, **settings)
+
+
+def settings_of(fleet: Fleet, cluster: ClusterSpec | None) -> dict[str, Any]:
+    """Return the fields of :class:`SwarmServices` that come from the settings."""
+    if cluster is None:
+        return {}
+    hosts = {host.name: host for host in fleet.members(cluster.id)}
+    return {"hosts": hosts, "files": {name: stack.files[0] for name, stack in cluster.stacks.items()}}
+
+
+def advise(seen: SwarmServices, name: str, error: str) -> str:
+    """Return what to do about the error of a service's tasks.
+
+    :param name: of the service in Docker.
+    """
+    entry = next((entry for entry in seen.entries if entry["Spec"]["Name"] == name), None)
+    return _Case(seen, name, error, entry).next_step()
+
+
+def needs_login(answer: str) -> bool:
+    """Return True if Docker's error says that the registry wants a login."""
+    return bool(re.search(f"{_NO_LOGIN}|no basic auth", answer)) and not re.search(_LIMITED, answer)
+
+
+def pull_advice(image: str, answer: str, host: str = "the host") -> str:
+    """Return what to do about a failed pull of an image whose name is correct.
+
+    :param answer: Docker's error.
+    """
+    registry = full_name(image).partition("/")[0]
+    login = f"add a valid login for {registry} to `registries`"
+    if re.search(_NO_SPACE, answer):
+        return f"free disk space in Docker's data directory on {host}"
+    if re.search(_LIMITED, answer):
+        cure = f"wait until the rate limit of the registry {registry} has ended, or {login}"
+    elif re.search(_FAULTY, answer):
+        cure = f"wait until the registry {registry} works again"
+    elif re.search(_NO_REGISTRY, answer):
+        cure = f"check that the registry {registry} is running, and that {host} can reach it"
+    elif re.search(_NO_LOGIN, answer):
+        cure = login
+    else:
+        cure = f"push {image} to the registry {registry} again"
+    # An image from the workstation has no digest.
+    return cure if "@" in image else f"{cure}; or {_push(image)}"
+
+
+def _push(image: str) -> str:
+    return f"run `metalswarm image push {image}`, which sends it from your local Docker to all hosts"
+
+
+@dataclass(frozen=True)
+class _Case:
+    """One service with its error. The entry is None for a service that is gone."""
+
+    seen: SwarmServices
+    name: str
+    error: str
+    entry: Mapping[str, Any] | None
+
+    def next_step(self) -> str:
+        # Sources: swarmkit, manager/scheduler/filter.go (Explain); moby, daemon/cluster/executor/container/errors.go.
+        steps = (
+            # The last output of a container is part of these errors. So they come first.
+            (r"unhealthy container", lambda _: self._edit("correct `healthcheck`, or what it checks,") + self._logs),
+            (r"non-zero exit \(137\)", lambda _: self._edit("raise `resources.limits.memory`") + self._logs),
+            (r"stopped at its time limit", lambda _: self._edit("correct the job, or raise `metalswarm.timeout`,")),
+            (r"non-zero exit|has failed before", self._crash),
+            (r"^(manually requested )?rollback( completed)?$", self._rolled_back),
+            (r"No such image: ([^\s()]+)(?: \((.*)\))?", self._image),
+            (r"port already in use", self._port),
+            (r"(?:address already in use|port is already allocated)(?: \((.*)\))?", self._taken_port),
+            (STAYS_CLOSED, lambda _: _NO_GOSSIP),
+            (r"max replicas per node", lambda _: self._enlarge("raise `max_replicas_per_node`")),
+            (r"insufficient resources", self._resources),
+            (r"missing plugin", lambda _: f"install the plugin that {self.name} needs on the hosts"),
+            (r"unsupported platform", lambda _: self._edit("set an image for the processor of the hosts as `image`")),
+            (r"bind source path does not exist: (\S+)", self._folder),
+            # Swarm also counts nodes that the service does not want. So the other reasons come first.
+            (r"not available for new tasks|constraints not satisfied", self._placement),
+        )
+        for pattern, step in steps:
+            if found := re.search(pattern, self.error):
+                return step(found)
+        return f"run {self._docker(f'service ps --no-trunc {self.name}')}, which shows the error of each task"
+
+    def _crash(self, _: re.Match[str]) -> str:
+        is_built = self.entry is not None and BUILT_LABEL in (self.entry["Spec"].get("Labels") or {})
+        what = "correct the code or the configuration" if is_built else "correct the configuration"
+        return self._edit(what) + self._logs
+
+    def _resources(self, _: re.Match[str]) -> str:
+        step = self._enlarge("lower `resources.reservations`")
+        update = (self.entry or {"Spec": {}})["Spec"].get("UpdateConfig") or {}
+        if update.get("Order") != "start-first":
+            return step
+        return f"{step}. Its update needs room for one more task, unless you set `update_config.order: stop-first`"
+
+    def _edit(self, what: str) -> str:
+        """Return the edit of the service, with its name and file as the user has written them."""
+        labels = (self.entry or {"Spec": {}})["Spec"].get("Labels") or {}
+        stack = labels.get(NAMESPACE, "")
+        if file := self.seen.files.get(stack):
+            return f"{what} of the service `{self.name.removeprefix(f'{stack}_')}` in {file}"
+        return f"{what} of the service {self.name}"
+
+    def _docker(self, command: str) -> str:
+        return on_host(self.seen.manager, f"docker {command}")
+
+    @property
+    def _logs(self) -> str:
+        return f". {self._docker(f'service logs --tail 100 {self.name}')} shows its output"
+
+    def _rolled_back(self, found: re.Match[str]) -> str:
+        keep = self._edit("first change the settings")
+        return f"run `pulumi up --refresh`, which deploys {self.name} as its file says. To keep the rollback, {keep}"
+
+    def _image(self, found: re.Match[str]) -> str:
+        image, answer = found[1], found[2] or ""
+        if self.entry and (self.entry["Spec"].get("Labels") or {}).get(BUILT_LABEL) == FOR_HOSTS:
+            return "run `pulumi up --refresh`, which sends the image to the hosts that lack it"
+        if any(re.search(cause, answer) for cause in (_LIMITED, _FAULTY, _NO_SPACE)):
+            return pull_advice(image, answer)
+        if "@" in image and not answer:  # the registry had the image when Docker resolved its digest
+            return f"run {self._docker(f'pull {image}')}, which shows the answer of the registry"
+        if "@" in image and re.search(_NO_REGISTRY, answer):
+            return pull_advice(image, answer)
+        if not answer or re.search(_NO_REGISTRY, answer):
+            return f"{_push(image)}; or {self._edit('correct `image`')}"
+        if re.search(_NO_LOGIN, answer):
+            return self._edit("correct `image`") + ", or add the login of its registry to `registries`"
+        return self._edit("correct `image`") + f", because the registry does not have {image}"
+
+    def _reopen(self) -> str:
+        """Return the advice for hosts that somebody has closed for the service; empty if there are none."""
+        hosts = sorted(_closed(service_of(self.entry), self.seen)) if self.entry else []
+        return f"run `pulumi up --refresh`, which lets {names_in_short(hosts)} run tasks again" if hosts else ""
+
+    def _bring_back(self, name: str) -> str:
+        host = self.seen.hosts.get(name)
+        if host and not host.hold and host.availability is not Availability.ACTIVE:
+            return f"set `pools.{host.pool}.availability: active` in the stack file"
+        return f"bring {name} back"
+
+    def _enlarge(self, what: str) -> str:
+        return self._reopen() or f"{self._edit(what)}, or add workers"
+
+    def _placement(self, found: re.Match[str]) -> str:
+        if self.entry is None:
+            return self._edit("correct `placement`")
+        service, reopen = service_of(self.entry), self._reopen()
+        for volume in sorted(bound_volumes(service.constraints)):
+            for node in self.seen.nodes:
+                if f"{VOLUME_LABEL}{volume}" in node.labels and not node.open:
+                    return (
+                        f"{reopen or self._bring_back(node.host)}. {service.name} waits for {node.host}, which has "
+                        f"volume {volume}. If {node.host} is dead, run `metalswarm heal {node.host}`"
+                    )
+        if reopen:
+            return reopen
+        unmet = [
+            one
+            for one in with_volumes(service.constraints)
+            if not any(node.open and fits(replace(service, constraints=(one,)), node) for node in self.seen.nodes)
+        ]
+        cause = f": no active host has {' and '.join(unmet)}" if unmet else ": no active host has all it asks for"
+        return self._edit("correct `placement`") + f", or the `labels` of a pool{cause}"
+
+    def _port(self, found: re.Match[str]) -> str:
+        own = _host_ports(self.entry or {})
+        for other in self.seen.entries:
+            name = other["Spec"]["Name"]
+            if name != self.name and (ports := sorted(own & _host_ports(other))):
+                return self._edit(f"change the published port {ports[0][0]}") + f", because service {name} has it too"
+        return self._reopen() or f"{self._edit('lower `replicas`')}, or add workers: a host can publish a port once"
+
+    def _taken_port(self, found: re.Match[str]) -> str:
+        user = found[1] or "another program"
+        return self._edit("change the published port") + f", or end what uses it: {user}"
+
+    def _folder(self, found: re.Match[str]) -> str:
+        service = service_of(self.entry) if self.entry else None
+        hosts = sorted(node.host for node in self.seen.nodes if node.open and service and fits(service, node))
+        if not hosts or len(hosts) > _SHOWN:
+            return f"create {found[1]} on the hosts, for example with a hook"
+        return f"run {' and '.join(on_host(host, f'mkdir -p {found[1]}') for host in hosts)}; or mount it there"
+
+
+def missing_hosts(entry: Mapping[str, Any], seen: SwarmServices) -> list[str]:
+    """Return the hosts on which a global service should run, and whose nodes take no task; none for other services.
+
+    :param entry: the service, as the API lists it.
+    """
+    if "Global" not in entry["Spec"]["Mode"]:
+        return []
+    service = service_of(entry)
+    takes = {node.host for node in seen.nodes if node.open and fits(service, node)}
+    listed = {node.host for node in seen.nodes}
+    # A host without a node counts with the platform of another one.
+    gone = [
+        replace(node, id="", host=name, name=name, open=False, address="", labels={}, engine_labels={})
+        for node in seen.nodes[:1]
+        for name in seen.hosts.keys() - listed
+    ]
+    return sorted({*_closed(service, replace(seen, nodes=[*seen.nodes, *gone]))} - takes, key=natural)
+
+
+def _closed(service: Service, seen: SwarmServices) -> Iterator[str]:
+    """Yield hosts that could run a service if their nodes were as the settings say."""
+    for node in seen.nodes:
+        host = seen.hosts.get(node.host)
+        if host is None or host.hold or host.availability is not Availability.ACTIVE:
+            continue
+        role = "manager" if host.is_manager else "worker"
+        wanted = replace(node, labels={**node.labels, **host.labels}, role=role)
+        if fits(service, wanted) and not (node.open and fits(service, node)):
+            yield node.host
+
+
+def _host_ports(entry: Mapping[str, Any]) -> frozenset[tuple[int, str]]:
+    """Return the ports that a service publishes on the hosts of its tasks."""
+    endpoint = (entry.get("Spec") or {}).get("EndpointSpec") or {}
+    return frozenset(
+        (int(port["PublishedPort"]), str(port.get("Protocol", "tcp")))
+        for port in endpoint.get("Ports") or ()
+        if port.get("PublishMode") == "host" and port.get("PublishedPort")
+    )

@@ -1,0 +1,195 @@
+"""Operations on a whole swarm: rotation of join tokens and CA, and rebalancing of services."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping, Sequence
+from typing import Any
+
+from metalswarm.actions import Action, Verb
+from metalswarm.advice import on_host
+from metalswarm.consul.plan import is_behind
+from metalswarm.context import Context
+from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent, EngineUnready
+from metalswarm.errors import ClusterError
+from metalswarm.locks import cluster_lock
+from metalswarm.swarm.managers import ReachableManagers
+from metalswarm.swarm.supervision.services import diagnose, own_update_seconds
+from metalswarm.swarm.tasks.forced_update import replace_tasks
+from metalswarm.swarm.tasks.listing import read_candidates, read_services, read_tasks
+from metalswarm.swarm.tasks.placement import LABEL, Service, gaining
+from metalswarm.swarm.tasks.service_state import STOPPED
+from metalswarm.wait import Deadline, Pending, wait_until
+
+__all__ = ["CA_LABEL", "JOIN_LABEL", "authority_left", "rebalance", "rotate_swarm"]
+
+
+# Labels of the swarm. They are written in the same request as the rotation, so each number rotates exactly once.
+JOIN_LABEL = "metalswarm.join"
+CA_LABEL = "metalswarm.ca"
+
+_PASSING = (EngineSilent, EngineUnready)
+
+
+def rotate_swarm(ctx: Context, cluster: str, *, join: int = 1, ca: int = 1) -> str:
+    """Rotate the swarm's join tokens and CA to the wanted rotation numbers. No node has to leave.
+
+    The cluster lock keeps managers from joining with an outdated token.
+
+    :param join: rotation number of the join tokens.
+    :param ca: rotation number of the swarm's CA.
+    :returns: rotation steps that will finish without another run; empty if there are none.
+    :raises ClusterError: not within the deadline `swarm`.
+    """
+    many = len(ctx.fleet.clusters[cluster].managers) if cluster in ctx.fleet.clusters else 1
+    mine = ctx.run.deadline(ctx.fleet.deadlines.swarm * max(1, many))
+    with cluster_lock("swarm", cluster, host=cluster, deadline=mine):
+        deadline = ctx.run.deadline(ctx.fleet.deadlines.swarm)
+        _update(ctx, cluster, JOIN_LABEL, join, lambda spec: spec, tokens=True, deadline=deadline)
+        _update(ctx, cluster, CA_LABEL, ca, _forced, tokens=False, deadline=deadline)
+    return _await_authority(ctx, cluster, deadline) if ca > 1 else ""
+
+
+def _update(
+    ctx: Context,
+    cluster: str,
+    label: str,
+    wanted: int,
+    change: Callable[[Mapping[str, Any]], Mapping[str, Any]],
+    *,
+    tokens: bool,
+    deadline: Deadline,
+) -> None:
+    def probe(api: DockerApi) -> bool | Pending:
+        swarm = api.swarm()
+        spec = swarm["Spec"]
+        labels = dict(spec.get("Labels") or {})
+        if not is_behind(labels.get(label), wanted):
+            return True
+        labels[label] = str(wanted)
+        try:
+            api.swarm_update(int(swarm["Version"]["Index"]), {**change(spec), "Labels": labels}, rotate_tokens=tokens)
+        except EngineRefused as error:
+            if error.is_outdated:
+                return Pending("the swarm was changed at the same time")
+            raise
+        ctx.run.progress(f"{cluster}: rotated {'the join tokens' if tokens else 'the CA'} of the swarm")
+        return True
+
+    _ask(ctx, cluster, "the swarm accepts the rotation", probe, deadline)
+
+
+def _forced(spec: Mapping[str, Any]) -> Mapping[str, Any]:
+    # Source: Docker Engine API, CAConfig.ForceRotate: each increase of this counter creates a new root CA.
+    config = dict(spec.get("CAConfig") or {})
+    return {**spec, "CAConfig": {**config, "ForceRotate": int(config.get("ForceRotate") or 0) + 1}}
+
+
+def _await_authority(ctx: Context, cluster: str, deadline: Deadline) -> str:
+    """Wait until every ready node has a certificate of the new CA. Other nodes get theirs when they return."""
+    what = f"every node of {cluster} has a certificate of the new CA"
+    return str(_ask(ctx, cluster, what, lambda api: authority_left(api.swarm(), api.nodes()), deadline))
+
+
+def authority_left(swarm: Mapping[str, Any], nodes: Sequence[Mapping[str, Any]]) -> str | Pending:
+    """Return the reason for an unfinished CA rotation, an empty string if it is finished, or Pending.
+
+    During the rotation all nodes trust the old CA, and the swarm reports the issuer of new certificates. After it all
+    nodes trust the new CA.
+
+    Source: swarmkit, ca/certificates.go (IssuerFromAPIRootCA) and ca/reconciler.go; docker/cli,
+    cli/command/swarm/progress.
+    """
+    shared = swarm.get("TLSInfo") or {}
+    rotating = bool(swarm.get("RootRotationInProgress"))
+    field = "CertIssuerPublicKey" if rotating else "TrustRoot"
+    behind = {
+        str(node["Description"].get("Hostname", node["ID"])): node["Status"]["State"] == "ready"
+        for node in nodes
+        if (node["Description"].get("TLSInfo") or {}).get(field) != shared.get(field)
+    }
+    if not behind:
+        return Pending("the managers are switching to the new CA") if rotating else ""
+    ready = sorted(name for name, is_ready in behind.items() if is_ready)
+    if ready:
+        return Pending(f"not yet: {', '.join(ready)}")
+    return f"the swarm's old CA stays trusted until {', '.join(sorted(behind))} is ready or removed"
+
+
+def _ask(ctx: Context, cluster: str, what: str, probe: Callable[[DockerApi], Any], deadline: Deadline) -> Any:
+    managers = ReachableManagers(ctx, cluster)
+
+    def look() -> Any:
+        with managers.open(None) as found:
+            return probe(found[0]) if found is not None else Pending(managers.seen)
+
+    return wait_until(
+        what,
+        look,
+        deadline=deadline,
+        fail=lambda late, seen: ClusterError(
+            late,
+            seen=seen,
+            next_step=managers.next_step if seen == managers.seen else "run `pulumi up` again, which continues this",
+        ),
+        host=cluster,
+        passing=_PASSING,
+    )
+
+
+def rebalance(ctx: Context, cluster: str, joined: Collection[str]) -> tuple[str, ...]:
+    """Redistribute services over new nodes with a forced update. Return the names of the services.
+
+    An interrupted run can be repeated.
+
+    :param joined: hosts that have become available for tasks.
+    :raises ClusterError: no manager answers, or a service's update stopped or took too long.
+    """
+    deadline = ctx.run.deadline(ctx.fleet.deadlines.swarm)
+    managers = ReachableManagers(ctx, cluster)
+    with cluster_lock("swarm", cluster, host=cluster, deadline=deadline), managers.open(None) as found:
+        if found is None:
+            raise ClusterError(
+                f"no manager of {cluster} answers, so no service was moved to {', '.join(sorted(joined))}",
+                seen=managers.seen,
+                next_step=managers.next_step,
+            )
+        manager = found[0]
+        services = read_services(manager)
+        tasks = read_tasks(manager, [service.id for service in services])
+        chosen = gaining(services, tasks, read_candidates(manager), joined)
+        for service in chosen:
+            ctx.run.progress(f"{cluster}: redistributing {service.name} ({service.replicas} replicas)")
+            ctx.run.record(Action(Verb.REBALANCE, cluster, service.name))
+            _spread(ctx, cluster, manager, service)
+    return tuple(service.name for service in chosen)
+
+
+def _spread(ctx: Context, cluster: str, manager: DockerApi, service: Service) -> None:
+    entry = manager.service(service.id)
+    if entry is None:
+        return
+    if not replace_tasks(manager, entry):
+        ctx.run.progress(f"{service.name}: skipped, because another update is running")
+        return
+    deadline = ctx.run.deadline(ctx.fleet.deadlines.drain + own_update_seconds(entry, nodes=0))
+
+    def probe() -> bool | Pending:
+        now = manager.service(service.id)
+        status = (now.get("UpdateStatus") or {}) if now is not None else {"State": "completed"}
+        state = str(status.get("State", ""))
+        if state in STOPPED:
+            problem, cure = diagnose(ctx, cluster, manager, now or entry)
+            exclude = f"docker service update --label-add {LABEL}=false {service.name}"
+            raise ClusterError(
+                f"{service.name} was not redistributed: {problem}",
+                next_step=f"{cure}; or exclude it: {on_host(manager.host, exclude)}",
+            )
+        return state == "completed" or Pending(state or "not started")
+
+    wait_until(
+        f"{service.name} is redistributed",
+        probe,
+        deadline=deadline,
+        fail=lambda late, seen: ClusterError(late, seen=seen, next_step=diagnose(ctx, cluster, manager, entry)[1]),
+        passing=(EngineSilent, EngineUnready),
+    )

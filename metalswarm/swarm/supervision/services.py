@@ -1,0 +1,584 @@
+"""Waits for services: until their tasks run after a change, and until they have ended after a removal."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack, contextmanager
+from dataclasses import dataclass, field, replace
+from functools import partial
+from typing import Any
+
+from metalswarm.advice import restart_docker
+from metalswarm.cluster.scheduled_job import time_limit_of
+from metalswarm.context import Context
+from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
+from metalswarm.errors import ClusterError
+from metalswarm.locks import timeout
+from metalswarm.settings.spec import Availability
+from metalswarm.swarm.health.tasks import TaskHealth
+from metalswarm.swarm.managers import ReachableManagers
+from metalswarm.swarm.network.mtu import may_lower_mtu
+from metalswarm.swarm.redundancy.observe import minimum_of
+from metalswarm.swarm.spec import DRAINED_LABEL
+from metalswarm.swarm.supervision.activity import HEALTH_CHECK, Activity
+from metalswarm.swarm.supervision.advice import advise, read_swarm
+from metalswarm.swarm.tasks.forced_update import replace_tasks
+from metalswarm.swarm.tasks.jobs import stop_job
+from metalswarm.swarm.tasks.listing import read_candidates, read_services, service_of, task_of
+from metalswarm.swarm.tasks.placement import MONITOR_SECONDS, NodeCandidate, Task, fits, has_exited, update_seconds
+from metalswarm.swarm.tasks.returning import is_global
+from metalswarm.swarm.tasks.service_state import (
+    ATTEMPTS,
+    Phase,
+    ServiceState,
+    changed_at,
+    examine_service,
+    is_job,
+    latest_run,
+    most_attempts,
+)
+from metalswarm.swarm.tasks.task_errors import TaskErrors
+from metalswarm.swarm.tasks.time_limit import TIME_LIMIT
+from metalswarm.wait import Pending, wait_until
+
+__all__ = [
+    "Company",
+    "Managers",
+    "any_manager",
+    "arriving_hosts",
+    "await_cards",
+    "await_ended",
+    "await_services",
+    "diagnose",
+    "end_all",
+    "group_tasks",
+    "job_seconds",
+    "own_update_seconds",
+]
+
+Managers = Callable[[], AbstractContextManager[DockerApi]]
+"""Opens the API of a manager that answers."""
+
+_PASSING = (EngineSilent, EngineUnready)
+_NANO = 1e9
+# Seconds after which a task without a node is placed again, and after which the wait for a node ends.
+_REPLACE_SECONDS, _HOMELESS_SECONDS = 8.0, 25.0
+# Time in which Swarm begins an update.
+_NOTICE_SECONDS = 2.0
+# Source: swarmkit, design/task_model.md: states in which a task still has its container.
+_ALIVE = ("starting", "running")
+_ENDED = {"complete", "failed", "rejected", "shutdown", "orphaned"}
+# Time in which Swarm creates the next task of a job, also if it elects a leader first.
+_IDLE_SECONDS = 25.0
+# Docker's defaults for the interval and the timeout of a health check, and for its retries.
+_CHECK_SECONDS, _CHECK_RETRIES = 30.0, 3
+
+
+def group_tasks(api: DockerApi, services: Sequence[str]) -> dict[str, list[Task]]:
+    """Read the tasks of services, by the service's ID."""
+    found: dict[str, list[Task]] = {}
+    for entry in api.service_tasks(services):
+        task = task_of(entry)
+        found.setdefault(task.service, []).append(task)
+    return found
+
+
+def any_manager(ctx: Context, cluster: str) -> Managers:
+    """Return a function that opens a manager. Managers may restart in this run, so it waits for one.
+
+    :raises ClusterError: none answers within the deadline `swarm`.
+    """
+    managers = ReachableManagers(ctx, cluster)
+
+    @contextmanager
+    def opened() -> Iterator[DockerApi]:
+        with ExitStack() as stack:
+
+            def probe() -> DockerApi | Pending:
+                found = stack.enter_context(managers.open(None))
+                return found[0] if found else Pending(managers.seen)
+
+            yield wait_until(
+                f"a manager of {cluster} answers",
+                probe,
+                deadline=ctx.run.deadline(ctx.fleet.deadlines.swarm),
+                next_step=managers.next_step,
+            )
+
+    return opened
+
+
+@dataclass
+class Company:
+    """Facts that a wait for services shares with the waits for other Docker stacks.
+
+    :ivar give_way: called while all tasks wait for a node. Returns True if hosts may still be changed.
+    :ivar others_start: returns True while services still start that these services may need.
+    :ivar is_starting, given_up: the wait keeps these up to date, for the other waits and for a cancelled update.
+    """
+
+    give_way: Callable[[], bool] = lambda: False
+    others_start: Callable[[], bool] = lambda: False
+    is_starting: bool = True
+    given_up: dict[str, ServiceState] = field(default_factory=dict)
+
+
+@dataclass
+class _Watch:
+    """One service during the wait.
+
+    :ivar monitor: seconds for which all new tasks must run.
+    :ivar attempts: exits of one task after which the service is given up.
+    :ivar since: time of the last change.
+    :ivar shown: last problem that the user has seen.
+    :ivar phase_since: when the phase began, in seconds of this run.
+    :ivar excused: tasks that ended while other services were still starting.
+    :ivar busy_at: when a job last had an unfinished task, in seconds of this run; None for other services.
+    :ivar started_at: when a job with a time limit was first seen to run.
+    :ivar awaits_node: it is global and fits no node yet, so no task has shown that it works.
+    :ivar is_proved: this update has not changed it, so it is not monitored.
+    :ivar doing: what its new task does, if that task has no error.
+    :ivar serving, serving_since: the IDs of its running tasks if none is missing, and when they were first seen.
+    """
+
+    name: str
+    monitor: float
+    attempts: int
+    is_proved: bool = False
+    doing: str = ""
+    since: str = ""
+    state: ServiceState = field(default_factory=lambda: ServiceState(Phase.STARTS))
+    shown: str = ""
+    phase_since: float = -1.0
+    excused: frozenset[Task] | None = None
+    busy_at: float | None = None
+    started_at: float | None = None
+    awaits_node: bool = False
+    serving: frozenset[str] = frozenset()
+    serving_since: float = 0.0
+    is_placed_again: bool = False
+    is_done: bool = False
+    tasks: Sequence[Task] = field(default=(), repr=False)
+
+    @property
+    def exits(self) -> frozenset[Task]:
+        return frozenset(task for task in self.tasks if task.created >= self.since and has_exited(task))
+
+    @property
+    def outcome(self) -> ServiceState:
+        """The state at the end of the wait. Swarm has no error for a task that never becomes healthy."""
+        if self.state.cause or not self.doing.startswith(HEALTH_CHECK):
+            return self.state
+        return replace(self.state, cause=f"{self.doing}: unhealthy container")
+
+    @property
+    def reason(self) -> str:
+        """The cause of the wait, in a few words."""
+        if self.state.phase is Phase.RUNS:
+            return "a node that fits" if self.awaits_node else "its tasks run, and are monitored"
+        if self.state.awaited:
+            return f"{self.state.awaited} has its data"
+        if "port already in use" in self.state.cause and any(map(_is_stopping, self.tasks)):
+            return "its old task still has the port"
+        return self.doing or self.state.cause or self.state.problem
+
+    def note_phase(self, state: ServiceState, now: float) -> None:
+        """Swarm ends an update only after it has monitored the new tasks. That time counts, if the same ones run."""
+        running = frozenset(task.id for task in self.tasks if task.state == task.wanted == "running")
+        serving = running if state.running == state.wanted else frozenset()
+        if not serving or serving != self.serving:
+            self.serving, self.serving_since = serving, now
+        if self.phase_since < 0 or state.phase is not self.state.phase:
+            self.phase_since = self.serving_since if state.phase is Phase.RUNS else now
+
+    def give_up(self) -> None:
+        self.state = replace(self.state, phase=Phase.FAILS)
+
+
+class _Watches:
+    """The common wait for several services."""
+
+    def __init__(
+        self,
+        ctx: Context,
+        cluster: str,
+        entries: Sequence[Mapping[str, Any]],
+        company: Company | None = None,
+        unchanged: Collection[str] = (),
+        health: TaskHealth | None = None,
+    ) -> None:
+        self._ctx = ctx
+        self._health = health or TaskHealth(ctx)
+        self._company = company or Company()
+        self._activity = Activity(ctx)
+        self._progress_at = ctx.run.clock()
+        self._cluster = cluster
+        self._errors = TaskErrors(ctx)
+        self._services = {
+            str(entry["ID"]): _Watch(
+                name := str(entry["Spec"]["Name"]), _watch_seconds(entry), _attempts(entry), name in unchanged
+            )
+            for entry in entries
+        }
+
+    def look(self, api: DockerApi, *, joining: bool = False) -> list[_Watch]:
+        """Read all services. Return those that may still run.
+
+        :param joining: other nodes will come, so that no task is without a node for good.
+        """
+        entries = {str(entry["ID"]): entry for entry in api.services()}
+        nodes = read_candidates(api)
+        listed = self._health.judge_each(api, group_tasks(api, [id_ for id_ in self._services if id_ in entries]))
+        tasks = self._errors.explain(listed, nodes, overcome=True)
+        now = self._ctx.run.clock()
+        # A task that stops may hold the port for which another one waits.
+        is_stopping = any(_is_stopping(task) for own in tasks.values() for task in own)
+        for id_, watch in self._services.items():
+            if watch.state.phase is Phase.FAILS:
+                continue
+            if id_ not in entries:  # removed meanwhile
+                watch.state, watch.is_done = ServiceState(Phase.RUNS), True
+                continue
+            watch.tasks, watch.since = tasks.get(id_, []), changed_at(entries[id_])
+            state = examine_service(entries[id_], watch.tasks, nodes)
+            self._note(watch, _unless_idle(watch, entries[id_], state, now) if is_job(entries[id_]) else state, now)
+            self._enforce_time_limit(api, watch, entries[id_], now)
+            is_pending = watch.state.phase is Phase.STARTS
+            watch.doing = self._activity.describe(entries[id_], watch.tasks, nodes) if is_pending else ""
+            watch.awaits_node = joining and is_global(entries[id_]) and not state.wanted
+            if watch.awaits_node:
+                watch.phase_since, watch.is_done = now, False
+            if watch.state.phase is Phase.WAITS:
+                if joining or is_stopping:
+                    watch.phase_since = now
+                self._place(api, watch, entries[id_], nodes, now)
+        left = [one for one in self._services.values() if not one.is_done and one.state.phase is not Phase.FAILS]
+        self._company.is_starting = any(not watch.exits and watch.state.phase is not Phase.RUNS for watch in left)
+        _give_up_exits(left, is_excused=self._company.is_starting or self._company.others_start())
+        self._await_hosts(left, now, is_stopping=is_stopping)
+        failed = (watch for watch in self._services.values() if watch.state.phase is Phase.FAILS)
+        self._company.given_up.update({watch.name: watch.state for watch in failed})
+        return [watch for watch in left if watch.state.phase is not Phase.FAILS]
+
+    def failures(self) -> dict[str, ServiceState]:
+        """Return the services that do not run, by name."""
+        return {watch.name: watch.outcome for watch in self._services.values() if watch.state.problem}
+
+    def _enforce_time_limit(self, api: DockerApi, watch: _Watch, entry: Mapping[str, Any], now: float) -> None:
+        """Stop a job whose time is over. The time begins with its first container, and includes all attempts."""
+        limit = time_limit_of(entry["Spec"]) if is_job(entry) else 0
+        if not limit or watch.state.phase in (Phase.RUNS, Phase.FAILS):
+            return
+        if watch.started_at is None:
+            has_run = any(task.state in ("running", "failed") for task in latest_run(entry, watch.tasks))
+            watch.started_at = now if has_run else None
+        elif now - watch.started_at >= limit:
+            stop_job(api, entry)
+            watch.state = ServiceState(Phase.FAILS, "the job has failed", f"{TIME_LIMIT} of {limit} s")
+
+    def _await_hosts(self, left: Sequence[_Watch], now: float, *, is_stopping: bool) -> None:
+        """Let hosts be changed if all tasks wait for a node. They may need the new labels of such a host."""
+        is_stalled = left and all(watch.state.phase is Phase.WAITS or watch.awaits_node for watch in left)
+        if is_stopping or not is_stalled:
+            self._progress_at = now
+        elif now - self._progress_at >= _REPLACE_SECONDS and self._company.give_way():
+            for watch in left:
+                watch.phase_since = now
+
+    def _note(self, watch: _Watch, state: ServiceState, now: float) -> None:
+        watch.note_phase(state, now)
+        # In a rolling update, a new task waits for the port of the old one.
+        is_brief = state.phase is Phase.WAITS and now - watch.phase_since < _REPLACE_SECONDS
+        if state.problem and not is_brief and str(state) != watch.shown:
+            watch.shown = str(state)
+            self._ctx.run.progress(f"{self._cluster}: service {watch.name}: {state}")
+        watch.state = state
+        monitor = watch.monitor if any(task.created >= watch.since for task in watch.tasks) else _NOTICE_SECONDS
+        watch.is_done = state.phase is Phase.RUNS and (watch.is_proved or now - watch.phase_since >= monitor)
+
+    def _place(
+        self, api: DockerApi, watch: _Watch, entry: Mapping[str, Any], nodes: Sequence[NodeCandidate], now: float
+    ) -> None:
+        """Have Swarm place tasks again. Swarm does not always notice that a port or a node is free now."""
+        waited = now - watch.phase_since
+        if waited >= _REPLACE_SECONDS and not watch.is_placed_again:
+            watch.is_placed_again = True
+            # A forced update would also restart tasks that run, and repeat those of a job.
+            has_worked = is_job(entry) and watch.state.running
+            if not (has_worked or any(task.state in _ALIVE for task in watch.tasks)):
+                replace_tasks(api, entry)
+        # A node that this run has drained takes the tasks after its restart.
+        service = service_of(entry)
+        if waited >= _HOMELESS_SECONDS and not any(
+            fits(service, node) for node in nodes if DRAINED_LABEL in node.labels
+        ):
+            watch.give_up()
+
+
+def _is_stopping(task: Task) -> bool:
+    return task.state in _ALIVE and task.wanted in ("shutdown", "remove")
+
+
+def _unless_idle(watch: _Watch, entry: Mapping[str, Any], state: ServiceState, now: float) -> ServiceState:
+    """Return the state of a job, which is final if Swarm starts no further task."""
+    states = {task.state for task in latest_run(entry, watch.tasks)}
+    if watch.busy_at is None or states - _ENDED:
+        watch.busy_at = now
+    if state.phase is not Phase.STARTS or now - watch.busy_at < _IDLE_SECONDS:
+        return state
+    # Swarm deletes the completed tasks of a node together with the node.
+    if states <= {"complete"}:
+        return ServiceState(Phase.RUNS)
+    return ServiceState(Phase.FAILS, f"the job has stopped ({state.problem})", state.cause)
+
+
+def _give_up_exits(left: Collection[_Watch], *, is_excused: bool) -> None:
+    """Give up services whose containers end again and again.
+
+    :param is_excused: another service is still starting.
+    """
+    if is_excused:
+        for watch in left:
+            watch.excused = None
+        return
+    for watch in left:
+        watch.excused = watch.exits if watch.excused is None else watch.excused
+        if watch.state.problem and most_attempts(watch.exits - watch.excused) >= watch.attempts:
+            watch.give_up()
+
+
+def await_services(
+    ctx: Context,
+    cluster: str,
+    managers: Managers,
+    services: Collection[str],
+    company: Company | None = None,
+    unchanged: Collection[str] = (),
+    health: TaskHealth | None = None,
+) -> dict[str, ServiceState]:
+    """Wait until all tasks of the services run, and go on running for the time that updates are monitored.
+
+    Tasks may need a worker that still joins in this run. So the deadline begins when no worker is missing, and when
+    all jobs have ended, because services may wait for a migration, or for a service of another stack.
+
+    :param services: IDs.
+    :param unchanged: names of services that have run with these settings before. They are not monitored.
+    :param health: by default, any of the services' tasks is restarted if it is missing from Swarm's DNS.
+    :returns: the problem of each service that does not run, by name. The wait ends when no other attempt can help.
+    """
+    with managers() as api:
+        entries = [entry for entry in api.services() if entry["ID"] in services]
+        nodes = len(api.nodes())
+    if not entries:
+        return {}
+    company = company or Company()
+    watched = _Watches(ctx, cluster, entries, company, unchanged, health)
+    whole = max(own_update_seconds(entry, nodes, start=_seconds_until_rollback(entry)) for entry in entries)
+
+    def has_workers() -> bool | Pending:
+        with managers() as api:
+            joining = _joining(ctx, cluster, api)
+            left = watched.look(api, joining=True) if joining else []
+        return Pending.awaiting(f"{', '.join(joining)} to join, or {_awaited(left)}") if left else True
+
+    jobs = {str(entry["Spec"]["Name"]) for entry in entries if is_job(entry)}
+
+    def has_run_jobs() -> bool | Pending:
+        with managers() as api:
+            left = [watch for watch in watched.look(api) if watch.name in jobs and watch.state.phase is not Phase.RUNS]
+        return Pending.awaiting(_awaited(left)) if left else True
+
+    def is_stable() -> bool | Pending:
+        with managers() as api:
+            left = watched.look(api)
+        return Pending.awaiting(_awaited(left)) if left else True
+
+    def has_company() -> bool | Pending:
+        return is_stable() if company.others_start() else True
+
+    def wait(what: str, probe: Callable[[], bool | Pending], seconds: float) -> None:
+        deadline = ctx.run.deadline(seconds)
+        wait_until(what, probe, deadline=deadline, fail=lambda late, seen: _Late(late, seen=seen), passing=_PASSING)
+
+    limits = ctx.fleet.deadlines
+    whole += limits.move if any(map(minimum_of, entries)) else 0  # a new replica may have to copy all data
+    await_result = partial(wait, "the result of the deployment is known", is_stable, limits.swarm + whole)
+    try:
+        wait("the services need no further node", has_workers, timeout(ctx, cluster))
+        if jobs:
+            wait("the jobs have ended", has_run_jobs, job_seconds(ctx, entries))
+        try:
+            await_result()
+        except _Late:
+            if company.is_starting or not company.others_start():
+                raise
+            wait("the stacks that share its networks run", has_company, timeout(ctx, cluster) + limits.job)
+            await_result()
+    except _Late as late:
+        if not watched.failures():  # no manager answered
+            raise
+        ctx.run.progress(f"{cluster}: {late.what}")
+        return {
+            name: replace(state, problem=f"{state.problem}; {late.what}") if name in jobs else state
+            for name, state in watched.failures().items()
+        }
+    return watched.failures()
+
+
+class _Late(ClusterError):
+    """The deadline of the common wait has passed."""
+
+
+def _awaited(left: Sequence[_Watch]) -> str:
+    """Name the service that is furthest from running, with the reason, and count the others."""
+    first = min(left, key=lambda watch: (watch.state.phase is Phase.RUNS and not watch.awaits_node, watch.name))
+    return f"{first.name} ({first.reason})" + (f" and {len(left) - 1} more" if len(left) > 1 else "")
+
+
+def job_seconds(ctx: Context, entries: Collection[Mapping[str, Any]]) -> float:
+    """Return how long an update waits for jobs. A longer time limit of a job wins over the deadline `job`."""
+    limits, longest = ctx.fleet.deadlines, max((time_limit_of(entry["Spec"]) for entry in entries), default=0)
+    return max(limits.job, longest + limits.swarm) if longest else limits.job
+
+
+def _attempts(entry: Mapping[str, Any]) -> int:
+    """Return how often a task may exit. A job gets all the restarts that it asks for."""
+    policy = entry["Spec"]["TaskTemplate"].get("RestartPolicy") or {}
+    return max(ATTEMPTS, int(policy.get("MaxAttempts") or 0) + 1) if is_job(entry) else ATTEMPTS
+
+
+def _watch_seconds(entry: Mapping[str, Any]) -> float:
+    """Return how long new tasks must run. A completed job and a passed health check are proof enough."""
+    test = (entry["Spec"]["TaskTemplate"].get("ContainerSpec", {}).get("Healthcheck") or {}).get("Test") or ["NONE"]
+    has_own_time = (entry["Spec"].get("UpdateConfig") or {}).get("Monitor")
+    return 0.0 if is_job(entry) or (test[0] != "NONE" and not has_own_time) else _monitor(entry)
+
+
+def _monitor(entry: Mapping[str, Any]) -> float:
+    own = entry["Spec"].get("UpdateConfig") or {}
+    return float(own.get("Monitor") or 0) / _NANO or MONITOR_SECONDS
+
+
+def _seconds_until_rollback(entry: Mapping[str, Any]) -> float:
+    """Return how long a new task may fail its health check before Swarm rolls the update back; 0 if it would not."""
+    check = entry["Spec"]["TaskTemplate"].get("ContainerSpec", {}).get("Healthcheck")
+    rolls_back = (entry["Spec"].get("UpdateConfig") or {}).get("FailureAction") == "rollback"
+    if not (check and rolls_back and "PreviousSpec" in entry):
+        return 0.0
+    attempt = sum(float(check.get(key) or 0) / _NANO or _CHECK_SECONDS for key in ("Interval", "Timeout"))
+    return float(check.get("StartPeriod") or 0) / _NANO + int(check.get("Retries") or _CHECK_RETRIES) * attempt
+
+
+def own_update_seconds(entry: Mapping[str, Any], nodes: int, *, start: float = 0.0) -> float:
+    """Return how long an update of a service takes by its own settings.
+
+    :param entry: as the API lists it.
+    :param nodes: number of tasks of a global service.
+    :param start: seconds that each task may need to become healthy.
+    """
+    own, service = entry["Spec"].get("UpdateConfig") or {}, service_of(entry)
+    return update_seconds(
+        nodes if service.replicas is None else service.replicas,
+        parallelism=int(own.get("Parallelism", 1)),
+        delay=start + float(own.get("Delay") or 0) / _NANO,
+        monitor=_monitor(entry),
+    )
+
+
+def diagnose(ctx: Context, cluster: str, manager: DockerApi, entry: Mapping[str, Any]) -> tuple[ServiceState, str]:
+    """Return the state of a service, and what to do about its error.
+
+    :param entry: as the API lists it.
+    """
+    seen, service = read_swarm(manager, ctx.fleet, cluster), str(entry["ID"])
+    tasks = TaskErrors(ctx).explain(group_tasks(manager, [service]), seen.nodes, overcome=True)
+    state = examine_service(entry, tasks.get(service, ()), seen.nodes)
+    return state, advise(seen, str(entry["Spec"]["Name"]), state.cause)
+
+
+def _joining(ctx: Context, cluster: str, manager: DockerApi) -> list[str]:
+    """Return the hosts that this run still brings into the swarm. Until a node has its labels, it is drained."""
+    there = {candidate.host for candidate in read_candidates(manager) if candidate.open}
+    return _expected(ctx, cluster, without=there)
+
+
+def arriving_hosts(ctx: Context, cluster: str, manager: DockerApi) -> list[str]:
+    """Return the hosts that this run still brings into the swarm, or makes managers."""
+    managers = ctx.fleet.clusters[cluster].managers
+    nodes = (node for node in read_candidates(manager) if node.open)
+    return _expected(ctx, cluster, {node.host for node in nodes if node.role == "manager" or node.host not in managers})
+
+
+def _expected(ctx: Context, cluster: str, without: Collection[str]) -> list[str]:
+    return [
+        host.name
+        for host in ctx.fleet.members(cluster)
+        if host.name not in without
+        and host.availability is Availability.ACTIVE
+        and not (host.hold or ctx.is_settled(host.name) or ctx.slots.has_failed(host.name))
+        and not ctx.slots.is_passed_over(host.name)
+    ]
+
+
+def await_cards(ctx: Context, cluster: str, managers: Managers) -> None:
+    """Before the first services fix the swarm's MTU, wait for the hosts that join. One may have a smaller card."""
+
+    def probe() -> bool | Pending:
+        with managers() as api:
+            joining = _joining(ctx, cluster, api) if may_lower_mtu(api) else []
+        return Pending(f"not joined yet: {', '.join(joining)}", last=False) if joining else True
+
+    if ctx.fleet.clusters[cluster].swarm.mtu is None:
+        deadline = ctx.run.deadline(timeout(ctx, cluster))
+        wait_until("the MTU of all hosts is known", probe, deadline=deadline, passing=_PASSING)
+
+
+def await_ended(ctx: Context, managers: Managers, services: Collection[str]) -> None:
+    """Wait until the tasks of removed services have stopped, so that networks and volumes are free.
+
+    A node that is down cannot report that. It stops its tasks when it returns.
+
+    :param services: IDs.
+    :raises ClusterError: not within the deadline `drain`.
+    """
+    hosts: list[str] = []
+
+    def probe() -> bool | Pending:
+        nonlocal hosts
+        with managers() as api:
+            left = [task for task in map(task_of, api.all_tasks()) if task.service in services and task.state in _ALIVE]
+            names = {node.id: node.host for node in read_candidates(api)} if left else {}
+            down = {node["ID"] for node in api.nodes() if node["Status"]["State"] == "down"} if left else ()
+        left = [task for task in left if task.node not in down]
+        hosts = sorted({names.get(task.node, task.node) for task in left})
+        return Pending(f"{len(left)} still run on {', '.join(hosts)}") if left else True
+
+    wait_until(
+        "the tasks of removed services have stopped",
+        probe,
+        deadline=ctx.run.deadline(ctx.fleet.deadlines.drain),
+        fail=lambda late, seen: ClusterError(late, seen=seen, next_step=restart_docker(*hosts)),
+        passing=_PASSING,
+    )
+
+
+def end_all(ctx: Context, cluster: str, managers: ReachableManagers) -> None:
+    """Remove every service of a swarm, and wait until their tasks have stopped.
+
+    :raises ClusterError: no manager answers, or not within the deadline `drain`.
+    """
+
+    @contextmanager
+    def manager() -> Iterator[DockerApi]:
+        with managers.open(None) as found:
+            if found is None:
+                raise ClusterError(f"no manager of {cluster} answers", seen=managers.seen, next_step=managers.next_step)
+            yield found[0]
+
+    with manager() as api:
+        services = read_services(api)
+        for service in services:
+            ctx.run.progress(f"{cluster}: removing service {service.name}")
+            api.service_remove(service.id)
+    if services:
+        await_ended(ctx, manager, [service.id for service in services])

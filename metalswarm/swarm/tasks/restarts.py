@@ -1,0 +1,132 @@
+"""Restarts of a service's tasks: those that are its schedule, and crashes that keep coming. No I/O."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from itertools import pairwise, takewhile
+from statistics import median
+from typing import Any
+
+from metalswarm.swarm.tasks.placement import Task, place_of
+
+_CRASHES = 3
+_LONGEST_LOOP = timedelta(days=1)
+_SHORTEST_SCHEDULE_NANOSECONDS = 60 * 10**9
+# Errors of a task whose host or Docker Engine has restarted. An application may end with these codes too.
+_AFTER_REBOOT = re.compile(r"No such container|non-zero exit \((143|255)\)(?!: )")
+
+
+@dataclass(frozen=True)
+class CrashLoop:
+    """The latest crashes of one replica.
+
+    :ivar seconds: usual time from one to the next.
+    :ivar cause: of the last one, in Swarm's words.
+    """
+
+    crashes: int
+    seconds: int
+    cause: str
+
+    def __str__(self) -> str:
+        return f"keeps restarting ({self.crashes} crashes in a row, about every {self.seconds} s): {self.cause}"
+
+
+@dataclass(frozen=True)
+class _Restart:
+    """A task that has ended, and the time at which Swarm created its successor."""
+
+    task: Task
+    time: datetime
+
+
+def is_periodic(entry: Mapping[str, Any]) -> bool:
+    """Return True if a service, as the API lists it, uses a long restart delay as its schedule."""
+    policy = entry["Spec"]["TaskTemplate"].get("RestartPolicy") or {}
+    restarts_always = (policy.get("Condition") or "any") == "any"
+    return restarts_always and int(policy.get("Delay") or 0) >= _SHORTEST_SCHEDULE_NANOSECONDS
+
+
+def is_endless(entry: Mapping[str, Any]) -> bool:
+    """Return True if a service, as the API lists it, restarts every task that ends, and not as its schedule."""
+    policy = (entry["Spec"].get("TaskTemplate") or {}).get("RestartPolicy") or {}
+    restarts_always = (policy.get("Condition") or "any") == "any" and not policy.get("MaxAttempts")
+    return restarts_always and int(policy.get("Delay") or 0) < _SHORTEST_SCHEDULE_NANOSECONDS
+
+
+def without_next_runs(tasks: Sequence[Task]) -> list[Task]:
+    """Return the tasks of a periodic service, without those that wait for their time after a successful run."""
+    kept: list[Task] = []
+    for history in _histories(tasks):
+        runs = [task for task in history if task.state in ("complete", "failed", "rejected")]
+        if history[-1].wanted == "ready" and runs and runs[-1].state == "complete":
+            kept += history[: history.index(runs[-1]) + 1]
+        else:
+            kept += history
+    return kept
+
+
+def count_restarts(tasks: Sequence[Task], now: datetime) -> int:
+    """Count the failed tasks that Swarm has replaced in the last hour. It remembers four for each replica."""
+    restarts = (restart for history in _histories(tasks) for restart in _restarts(history))
+    return sum(restart.task.state == "failed" and now - restart.time <= timedelta(hours=1) for restart in restarts)
+
+
+def last_return(tasks: Sequence[Task]) -> str:
+    """Return when a replica has last started after a release or the absence of its host; empty if none has."""
+    returns = []
+    for *earlier, newest in _histories(tasks):
+        ended_by_itself = bool(earlier) and earlier[-1].state in ("failed", "complete")
+        if newest.state == "running" and not ended_by_itself:
+            returns.append(newest.changed)
+    return max(returns, default="")
+
+
+def find_crash_loop(
+    tasks: Sequence[Task], now: datetime, since: str, swarm: Collection[Sequence[Task]]
+) -> CrashLoop | None:
+    """Return the crashes of a replica whose last tasks have all failed, unless its present task has outlived them.
+
+    :param since: tasks that were created before this time do not count.
+    :param swarm: the tasks of each service.
+    """
+
+    def is_crash(restart: _Restart) -> bool:
+        is_recent = restart.task.created >= since and now - restart.time <= _LONGEST_LOOP
+        return restart.task.state == "failed" and is_recent and not _may_be_reboot(restart.task, swarm)
+
+    for history in _histories(tasks):
+        crashes = list(takewhile(is_crash, reversed(_restarts(history))))
+        if len(crashes) < _CRASHES or history[-1].state == "complete":
+            continue
+        lifetime = median((crash.time - _created(crash.task)).total_seconds() for crash in crashes)
+        if (now - crashes[0].time).total_seconds() < 2 * lifetime:
+            return CrashLoop(len(crashes), round(lifetime), crashes[0].task.message)
+    return None
+
+
+def _may_be_reboot(failed: Task, swarm: Collection[Sequence[Task]]) -> bool:
+    """Return True if the error is that of a reboot, and no other task of the node has survived it."""
+    if not _AFTER_REBOOT.search(failed.message):
+        return False
+    running = (task for tasks in swarm for task in tasks if task.node == failed.node and task.state == "running")
+    return not any(task.changed < failed.created for task in running)
+
+
+def _histories(tasks: Sequence[Task]) -> Iterable[list[Task]]:
+    """Return the tasks of each replica, the oldest first."""
+    histories: dict[tuple[int, str], list[Task]] = {}
+    for task in sorted(tasks, key=lambda task: task.created):
+        histories.setdefault(place_of(task), []).append(task)
+    return histories.values()
+
+
+def _restarts(history: Sequence[Task]) -> list[_Restart]:
+    return [_Restart(task, _created(successor)) for task, successor in pairwise(history)]
+
+
+def _created(task: Task) -> datetime:
+    return datetime.fromisoformat(task.created).replace(tzinfo=UTC)

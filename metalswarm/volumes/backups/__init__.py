@@ -1,0 +1,1 @@
+"""The repositories with backups of volumes."""

@@ -1,0 +1,1 @@
+"""Decisions about volumes and their copies. No I/O."""

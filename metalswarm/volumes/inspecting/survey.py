@@ -1,0 +1,144 @@
+"""Survey of the data on a cluster's hosts, including data that cannot be bound."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, replace
+
+from metalswarm.compose.services.volumes import Consumer
+from metalswarm.context import Context
+from metalswarm.errors import ClusterError, HostError
+from metalswarm.volumes.decisions.plan import find_groups, unbound_data
+from metalswarm.volumes.decisions.snapshots import restored_from
+from metalswarm.volumes.records.hosts import RunNotes, list_hosts
+from metalswarm.volumes.records.known import Known, digest_members
+from metalswarm.volumes.records.observe import Seen
+from metalswarm.volumes.stock.census import take_census
+from metalswarm.volumes.stock.census_spec import Kind
+from metalswarm.volumes.stock.copies import anonymous_volumes, connect, off_limits
+
+__all__ = ["survey"]
+
+
+@dataclass(frozen=True)
+class _HostFacts:
+    """The fields of :class:`Known` that only the hosts can tell."""
+
+    remote: Collection[str]
+    anonymous: Mapping[str, tuple[str, ...]]
+    devices: Mapping[str, str]
+
+
+def survey(ctx: Context, cluster: str, seen: Seen, last: Known, *, ask_hosts: bool) -> Known:
+    """Return the data on the hosts. A volume that is not bound yet counts for the host on which it is used.
+
+    :param ask_hosts: ask them about anonymous and remote volumes, which the managers do not know.
+    """
+    if ask_hosts:
+        facts = _ask_hosts(ctx, seen, last)
+    else:
+        remote = {*last.remote, *ctx.shared(RunNotes).remote.get(cluster, ())}
+        facts = _HostFacts(remote.difference(seen.bindings), last.anonymous, last.devices)
+    # A service that was deployed by hand is bound when its host is drained or leaves.
+    consumers = seen.managed(None, [node.host for node in seen.nodes])
+    groups = find_groups(consumers, seen.bindings, list_hosts(ctx, cluster, seen), facts.remote)
+    bindable = {name for group in groups for name in group.volumes}
+    return Known(
+        members=digest_members(ctx.fleet, cluster),
+        hosts=_hosts_of_volumes(seen, consumers, bindable),
+        # A constraint may hold the value of a secret.
+        consumers=tuple(replace(one, constraints=(), labels={}) for group in groups for one in group.consumers),
+        by_hand=tuple(sorted(seen.by_hand)),
+        remote=tuple(sorted(facts.remote)),
+        unbound=_hosts_of_unbound_data(seen, facts, bindable),
+        anonymous=facts.anonymous,
+        warned=last.warned,
+        rivals=last.rivals,
+        devices=facts.devices,
+        homes=_homes(ctx, cluster, seen, last, ask_hosts=ask_hosts),
+        replaced=_replaced(ctx, seen, last),
+    )
+
+
+def _ask_hosts(ctx: Context, seen: Seen, last: Known) -> _HostFacts:
+    """Ask one host of each service for its anonymous volumes, and for the definitions of its unbound ones."""
+    anonymous = _anonymous(ctx, seen, last.anonymous)
+    unbound, hosts = set[str](), set[str]()
+    for service in seen.consumers:
+        if volumes := set(service.written).difference(seen.bindings):
+            unbound.update(volumes)
+            hosts.update(seen.running_on(service.name)[:1])
+    census = take_census(ctx, hosts)
+    remote = {name for name in unbound if census.is_remote(name, hosts)}
+    devices = {name: path for stock in census.stocks.values() for name, path in stock.devices.items()}
+    return _HostFacts(remote, anonymous, devices)
+
+
+def _hosts_of_volumes(seen: Seen, consumers: Collection[Consumer], bindable: Collection[str]) -> dict[str, str]:
+    """Return the host of each volume's binding, or else the only host of its writers."""
+    hosts = {}
+    for name in bindable:
+        used_on = seen.used_on([service.name for service in consumers if name in service.written])
+        if len(used_on) == 1:
+            hosts[name] = used_on.pop()
+    return hosts | {name: binding.host for name, binding in seen.bindings.items()}
+
+
+def _hosts_of_unbound_data(seen: Seen, facts: _HostFacts, bindable: Collection[str]) -> dict[str, tuple[str, ...]]:
+    managed = {service.name: service for service in seen.managed()}
+    hosts = {}
+    for listed in seen.consumers:
+        service = managed.get(listed.name, listed)
+        data = set(service.other_data)
+        data.update(f"anonymous volume {path}" for path in facts.anonymous.get(service.name, ()))
+        data.update(f"volume {name} on {facts.devices[name]}" for name in service.written if name in facts.devices)
+        for description in unbound_data(replace(service, other_data=tuple(sorted(data))), bindable, facts.remote):
+            hosts[description] = tuple(sorted(seen.used_on([service.name])))
+    return hosts
+
+
+def _replaced(ctx: Context, seen: Seen, last: Known) -> dict[str, tuple[str, ...]]:
+    """Follow the copies that a backup has replaced. A binding names them only until their hosts return."""
+    census = take_census(ctx, {node.host for node in seen.nodes if node.open and node.host in last.replaced})
+    copies = {
+        (host, name)
+        for host, names in last.replaced.items()
+        for name in names
+        if host not in census.stocks or any(copy.host == host for copy in census.copies(name, Kind.ABANDONED))
+    }
+    for name, binding in seen.bindings.items():
+        if restored_from(binding.copy):
+            copies.update((host, name) for host in binding.abandoned)
+    replaced: dict[str, tuple[str, ...]] = {}
+    for host, name in sorted(copies):
+        replaced[host] = (*replaced.get(host, ()), name)
+    return replaced
+
+
+def _homes(ctx: Context, cluster: str, seen: Seen, last: Known, *, ask_hosts: bool) -> dict[str, tuple[str, ...]]:
+    """Keep the earlier hosts of volumes, which a swarm forgets when a binding ends or a backup is restored."""
+    members = {*ctx.fleet.clusters[cluster].hosts, *(node.host for node in seen.nodes)}
+    bound = {(name, one.host) for name, one in seen.bindings.items()}
+    former = {(name, host) for name, hosts in last.homes.items() for host in hosts if host in members} - bound
+    former -= {(name, host) for name, one in seen.bindings.items() for host in one.abandoned}
+    census = take_census(ctx, {host for name, host in former if ask_hosts or last.hosts.get(name) == host})
+    kept = {(name, host) for name, host in former if host not in census.stocks or name in census.marked_on(host)}
+    homes: dict[str, tuple[str, ...]] = {}
+    for name, host in sorted(bound | kept):
+        homes[name] = (*homes.get(name, ()), host)
+    return homes
+
+
+def _anonymous(ctx: Context, seen: Seen, last: Mapping[str, tuple[str, ...]]) -> dict[str, tuple[str, ...]]:
+    """Ask one host of each service."""
+    found: dict[str, tuple[str, ...]] = {}
+    asked = set()
+    for service in seen.entries:
+        for host in seen.running_on(service):
+            if service not in found and host not in asked and not off_limits(ctx, host):
+                asked.add(host)
+                try:
+                    found |= anonymous_volumes(connect(ctx, host))
+                except (ClusterError, HostError) as error:
+                    ctx.run.progress(f"{host}: cannot list its anonymous volumes ({error.brief})")
+    return {service: paths for service, paths in {**last, **found}.items() if paths and service in seen.entries}

@@ -1,0 +1,145 @@
+"""Writes to a swarm: the bindings of its volumes, and the node labels and constraints that follow from them."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Collection, Mapping, Sequence
+from typing import TypeVar
+
+from metalswarm.actions import Action, Verb
+from metalswarm.compose.services.volumes import HERE, VOLUME_LABEL, bound_volumes, with_volumes
+from metalswarm.context import Context
+from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent, EngineUnready
+from metalswarm.settings.codec import encode
+from metalswarm.swarm.labels import Changes, change_labels
+from metalswarm.swarm.managers import ReachableManagers
+from metalswarm.swarm.tasks.forced_update import replace_tasks
+from metalswarm.swarm.tasks.jobs import retire_before_update
+from metalswarm.swarm.tasks.listing import service_of
+from metalswarm.volumes.records.hosts import RunNotes
+from metalswarm.volumes.records.observe import UNASKED_LABEL, Seen, consumer_of, observe, read_bindings
+from metalswarm.volumes.spec import Binding
+from metalswarm.wait import Pending, wait_until
+
+__all__ = ["Record"]
+
+T = TypeVar("T")
+
+
+class Record:
+    """The volumes of one cluster. Each call waits for a manager, and can be repeated. Use it in one thread.
+
+    :param swarm: its ID. A host that joins the cluster may still be a manager of another swarm.
+    :param peers: more hosts that know its managers.
+    """
+
+    def __init__(self, ctx: Context, cluster: str, swarm: str | None, peers: tuple[str, ...] = ()) -> None:
+        self.ctx, self.cluster, self.swarm, self.peers = ctx, cluster, swarm, peers
+        self._managers = ReachableManagers(ctx, cluster, peers=peers)
+
+    def ask(self, call: Callable[[DockerApi], T | Pending]) -> T:
+        """Call a manager. Repeat the call after an election, or after a simultaneous change."""
+
+        def probe() -> T | Pending:
+            with self._managers.open(self.swarm) as found:
+                try:
+                    return call(found[0]) if found else Pending(self._managers.seen)
+                except EngineRefused as error:
+                    if error.is_outdated:
+                        return Pending("another change is in progress")
+                    raise
+
+        return wait_until(
+            f"a manager of {self.cluster} answers",
+            probe,
+            deadline=self.ctx.run.deadline(self.ctx.fleet.deadlines.swarm),
+            next_step=self._managers.next_step,
+            passing=(EngineSilent, EngineUnready),
+        )
+
+    def look(self) -> Seen:
+        return self.ask(lambda api: observe(api, self.ctx.fleet, self.cluster))
+
+    def write(self, bindings: Mapping[str, Binding | None]) -> None:
+        """Change bindings in one transaction. None deletes one."""
+        changes = {
+            f"{VOLUME_LABEL}{name}": json.dumps(encode(binding)) if binding else None
+            for name, binding in bindings.items()
+        }
+        if changes:
+            self._change_labels(changes)
+
+    def write_unasked(self, hosts: Collection[str]) -> None:
+        """Store the hosts whose volumes are unknown since the swarm was restored."""
+        self._change_labels({UNASKED_LABEL: " ".join(sorted(hosts)) or None})
+
+    def _change_labels(self, changes: Changes) -> None:
+        deadline = self.ctx.run.deadline(self.ctx.fleet.deadlines.swarm)
+        self.ask(lambda api: change_labels(api, lambda _: changes, deadline))
+
+    def label(self, *, without: Collection[str] = ()) -> None:
+        """Give each node the labels of its volumes, and no others.
+
+        :param without: volumes whose label no node gets, which stops their services.
+        """
+
+        def call(api: DockerApi) -> None:
+            bindings = {name: one for name, one in read_bindings(api).items() if name not in without and not one.source}
+            for node in api.nodes():
+                found = node["Spec"].get("Labels") or {}
+                labels = {key: value for key, value in found.items() if not key.startswith(VOLUME_LABEL)}
+                labels |= {f"{VOLUME_LABEL}{name}": HERE for name, one in bindings.items() if one.node == node["ID"]}
+                if labels != found:
+                    spec = {**node["Spec"], "Labels": labels}
+                    retire_before_update(api, node["ID"], spec)
+                    api.node_update(node["ID"], int(node["Version"]["Index"]), spec)
+
+        self.ask(call)
+
+    def restart(self, service: str) -> None:
+        """Replace the tasks of a service."""
+
+        def call(api: DockerApi) -> bool | Pending:
+            entry = api.service(service)
+            return entry is None or replace_tasks(api, entry) or Pending(f"{service} is being updated")
+
+        self.ask(call)
+
+    def stop(self, service: str) -> None:
+        """Scale a service to no replicas."""
+
+        def call(api: DockerApi) -> None:
+            if (entry := api.service(service)) and service_of(entry).replicas:
+                spec = {**entry["Spec"], "Mode": {"Replicated": {"Replicas": 0}}}
+                api.service_update(entry["ID"], int(entry["Version"]["Index"]), spec)
+                self.ctx.run.record(Action(Verb.UPDATE_SERVICE, self.cluster, service))
+
+        self.ask(call)
+
+    def constrain(self, service: str, *, volumes: Collection[str] = (), own: Sequence[str] | None = None) -> None:
+        """Change the constraints of a service. Swarm keeps a task whose node meets them.
+
+        The writer of a volume that is not shared becomes stop-first.
+        Jobs are left to the next deployment of their stack, because each update runs them again.
+
+        :param volumes: more volumes to bind it to.
+        :param own: replace the user's constraints.
+        """
+
+        def call(api: DockerApi) -> None:
+            entry = api.service(service)
+            if entry is None or (found := service_of(entry)).replicas is None:
+                return
+            bound = {*bound_volumes(found.constraints), *volumes}
+            wanted = with_volumes(found.constraints if own is None else own, bound)
+            if with_volumes(wanted) != with_volumes(found.constraints):
+                self.ctx.shared(RunNotes).placed_early.add(self.cluster)
+            if wanted != found.constraints:
+                template = dict(entry["Spec"]["TaskTemplate"])
+                template["Placement"] = {**(template.get("Placement") or {}), "Constraints": wanted}
+                spec = {**entry["Spec"], "TaskTemplate": template}
+                if (spec.get("UpdateConfig") or {}).get("Order") == "start-first" and consumer_of(entry).exclusive:
+                    spec["UpdateConfig"] = {**spec["UpdateConfig"], "Order": "stop-first"}
+                api.service_update(found.id, int(entry["Version"]["Index"]), spec)
+
+        self.ask(call)

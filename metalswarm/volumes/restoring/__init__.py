@@ -1,0 +1,1 @@
+"""Restores of volumes, by command or in place of a dead host."""

@@ -1,0 +1,1 @@
+"""The steps and guards of an update that keep services with their data."""
