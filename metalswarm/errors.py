@@ -17,6 +17,7 @@ __all__ = [
     "HostError",
     "HostFault",
     "InputError",
+    "Late",
     "MetalError",
     "PlanRefused",
     "SettingsError",
@@ -184,3 +185,11 @@ class HostError(MetalError):
 
 class ClusterError(MetalError):
     """A cluster whose Docker, Swarm, Consul or container manager did not reach the wanted state."""
+
+
+class Late(ClusterError):
+    """A wait has ended at its deadline. Its caller catches this apart from the errors of its probe."""
+
+    @classmethod
+    def of(cls, what: str, seen: str) -> Late:
+        return cls(what, seen=seen)

@@ -16,8 +16,8 @@ from metalswarm.commands.containers.execution import Execution
 from metalswarm.commands.containers.listing import Listing
 from metalswarm.context import Context
 from metalswarm.errors import Cancelled
+from metalswarm.host.connection import connect
 from metalswarm.project.stack import Stack, open_context
-from metalswarm.swarm.image_supply.images import connect
 from metalswarm.swarm.managers import open_manager
 
 Service = Annotated[str, typer.Argument(help="Service, with or without the name of its Docker stack.")]

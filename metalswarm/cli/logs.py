@@ -12,7 +12,7 @@ from metalswarm.cli.ssh import run_attached
 from metalswarm.commands.containers.logs import LogLine, follow_command, read_logs
 from metalswarm.deployment.objects import Entry, id_of, name_of
 from metalswarm.errors import ClusterError
-from metalswarm.swarm.image_supply.images import connect
+from metalswarm.host.connection import connect
 from metalswarm.swarm.managers import open_manager
 from metalswarm.swarm.supervision.scheduled import saved_output
 

@@ -13,6 +13,7 @@ from metalswarm.consul.plan import Voters, decide_restart
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError
+from metalswarm.host.connection import connect
 from metalswarm.host.marker import read_marker
 from metalswarm.ssh.session import Ssh
 
@@ -47,7 +48,7 @@ def _full_disks(ctx: Context, spec: MemberSpec, hosts: Collection[str]) -> dict[
         if host not in hosts or ctx.slots.acts(host):
             continue
         try:
-            ssh = ctx.ssh.connect(ctx.access(host), deadline=ctx.run.deadline(_LOOK_SECONDS).look(_LOOK_SECONDS))
+            ssh = connect(ctx, host, _LOOK_SECONDS, is_quiet=True)
             if (mount := _full_mount(ssh)) and not _awaits_reinstall(ctx, ssh):
                 mounts[host] = mount
         except HostError:

@@ -16,6 +16,7 @@ from metalswarm.consul.plan import candidates
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError, PlanRefused
+from metalswarm.host.connection import connect
 from metalswarm.host.service import observe_unit
 from metalswarm.locks import cluster_lock, timeout
 from metalswarm.parallel import in_parallel
@@ -98,7 +99,7 @@ def _renew_cluster(ctx: Context, cluster: ClusterSpec, servers: Sequence[str]) -
 def _renew(ctx: Context, cluster: ClusterSpec, host: str) -> bool | None:
     """Return True if the host's certificate had expired and is renewed. None if the host could not be asked."""
     try:
-        ssh = _connect(ctx, host)
+        ssh = connect(ctx, host, _CONNECT_SECONDS, is_quiet=True)
         stored = ssh.read(paths.CERTIFICATE) or b""
         if not _has_passed(first_end(ssh, stored, paths.HTTPS_PORT)):
             return False
@@ -159,17 +160,16 @@ def _await_election(ctx: Context, server: str) -> None:
 
     def probe() -> bool | Pending:
         try:
-            with open_api(_connect(ctx, server), MemberSpec.of(ctx.fleet, server).keys(ctx), anonymous=True) as api:
+            with open_api(
+                connect(ctx, server, _CONNECT_SECONDS, is_quiet=True),
+                MemberSpec.of(ctx.fleet, server).keys(ctx),
+                anonymous=True,
+            ) as api:
                 return bool(api.leader()) or Pending("no leader yet", last=False)
         except ConsulSilent as error:
             return Pending(error.brief, last=False)
 
     wait_until("Consul has a leader", probe, deadline=ctx.run.deadline(_ELECTION_SECONDS), host=server)
-
-
-def _connect(ctx: Context, host: str) -> Ssh:
-    deadline = ctx.run.deadline(_CONNECT_SECONDS).look(_CONNECT_SECONDS)
-    return ctx.ssh.connect(ctx.access(host), deadline=deadline, auth_grace=0)
 
 
 def _has_passed(end: str | None) -> bool:

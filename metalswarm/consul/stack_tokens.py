@@ -14,6 +14,7 @@ from metalswarm.consul.secrets import ensure_policy, ensure_token, remove_token
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError
+from metalswarm.host.connection import connect
 from metalswarm.locks import timeout
 from metalswarm.wait import LOOK_SECONDS, Pending, wait_until
 
@@ -81,7 +82,7 @@ def _await_authority(ctx: Context, spec: MemberSpec, stack: str) -> None:
 
     def read_signer(host: str) -> int | None:
         try:
-            ssh = ctx.ssh.connect(ctx.access(host), deadline=ctx.run.deadline(LOOK_SECONDS).look(LOOK_SECONDS))
+            ssh = connect(ctx, host, is_quiet=True)
             return observe_certificates(ctx, spec, ssh).leaf
         except HostError:  # it gets its certificate when it returns
             return None

@@ -7,6 +7,7 @@ from collections.abc import Collection
 from metalswarm.consul import spec as paths
 from metalswarm.context import Context
 from metalswarm.errors import SILENT, HostError
+from metalswarm.host.connection import connect
 from metalswarm.host.service import observe_unit, start
 from metalswarm.ssh.session import Ssh
 
@@ -42,7 +43,7 @@ def start_stopped_on(ctx: Context, hosts: Collection[str]) -> None:
     """
     for name in hosts:
         try:
-            ssh = ctx.ssh.connect(ctx.access(name), deadline=ctx.run.deadline(_LOOK_SECONDS).look(_LOOK_SECONDS))
+            ssh = connect(ctx, name, _LOOK_SECONDS, is_quiet=True)
         except HostError as error:
             if error.fault not in SILENT:
                 raise

@@ -16,7 +16,7 @@ from metalswarm.deployment.plan import (
     StackPlan,
     find_leftovers,
 )
-from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent, EngineUnready
+from metalswarm.docker.api import PASSING_ERRORS, DockerApi, EngineRefused
 from metalswarm.errors import ClusterError
 from metalswarm.swarm.supervision.scheduled import forget_removed_jobs
 from metalswarm.swarm.supervision.services import Managers, await_ended, own_update_seconds
@@ -26,7 +26,6 @@ from metalswarm.wait import Pending, wait_until
 
 __all__ = ["finish_removals", "make_way", "read_contents", "remove_services", "remove_unused"]
 
-_PASSING = (EngineSilent, EngineUnready)
 # Time in which the tasks of an update leave a network.
 _FREE_SECONDS = 30.0
 _IN_USE = ("in use", "active endpoints")
@@ -90,7 +89,7 @@ def _give_up_ports(ctx: Context, managers: Managers, ports: Mapping[str, Collect
         probe,
         deadline=ctx.run.deadline(ctx.fleet.deadlines.drain + longest),
         next_step="run `metalswarm status`, which names the cause",
-        passing=_PASSING,
+        passing=PASSING_ERRORS,
     )
 
 
@@ -146,7 +145,7 @@ def _remove(ctx: Context, cluster: str, managers: Managers, kind: str, id_: str,
         fail=lambda late, seen: ClusterError(
             late, seen=seen, next_step=f"remove what uses the {one}. {on_host(asked, show)} shows it"
         ),
-        passing=_PASSING,
+        passing=PASSING_ERRORS,
     )
 
 

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from metalswarm.consul.stack_tokens import grant_access
 from metalswarm.context import Context
-from metalswarm.docker.api import EngineSilent, EngineUnready
+from metalswarm.docker.api import PASSING_ERRORS
 from metalswarm.locks import timeout
-from metalswarm.swarm.supervision.services import any_manager, arriving_hosts
+from metalswarm.swarm.supervision.arrivals import arriving_hosts
+from metalswarm.swarm.supervision.services import any_manager
 from metalswarm.wait import Pending, wait_until
 
 
@@ -24,6 +25,6 @@ def prepare_consul(ctx: Context, cluster: str, *, stack: str) -> None:
         probe,
         deadline=ctx.run.deadline(timeout(ctx, cluster)),
         next_step="run `pulumi up` again, which continues",
-        passing=(EngineSilent, EngineUnready),
+        passing=PASSING_ERRORS,
     )
     grant_access(ctx, cluster, stack=stack)

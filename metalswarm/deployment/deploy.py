@@ -45,7 +45,8 @@ from metalswarm.swarm.health.tasks import find_ailing
 from metalswarm.swarm.managers import ReachableManagers, open_manager
 from metalswarm.swarm.network.mtu import detected_mtu
 from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
-from metalswarm.swarm.supervision.services import any_manager, await_cards
+from metalswarm.swarm.supervision.arrivals import await_cards
+from metalswarm.swarm.supervision.services import any_manager
 from metalswarm.swarm.tasks.listing import read_tasks
 
 __all__ = [

@@ -20,8 +20,8 @@ from metalswarm.deployment.objects import Entry, id_of, name_of, update_status
 from metalswarm.deployment.verify import await_rollbacks
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import Cancelled, MetalError
+from metalswarm.host.connection import connect
 from metalswarm.parallel import in_parallel
-from metalswarm.swarm.image_supply.images import connect
 from metalswarm.swarm.network.forwarding import (
     Forwarding,
     Gap,

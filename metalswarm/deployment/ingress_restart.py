@@ -11,7 +11,7 @@ from metalswarm.actions import Action, Verb
 from metalswarm.context import Context
 from metalswarm.deployment.manager import services_named, update_service
 from metalswarm.deployment.objects import Entry, id_of, name_of, update_status
-from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
+from metalswarm.docker.api import PASSING_ERRORS, DockerApi
 from metalswarm.swarm.supervision.services import Managers, any_manager, own_update_seconds
 from metalswarm.swarm.tasks.service_state import STOPPED, Phase, ServiceState
 from metalswarm.wait import Pending, wait_until
@@ -88,7 +88,7 @@ class Restart:
             return Pending("; ".join(waiting), last=failures) if waiting else failures
 
         deadline = self._ctx.run.deadline(self._seconds)
-        return wait_until(what, probe, deadline=deadline, passing=(EngineSilent, EngineUnready))
+        return wait_until(what, probe, deadline=deadline, passing=PASSING_ERRORS)
 
     def _are_new(self, service: Entry, running: Sequence[Entry]) -> ServiceState:
         state = update_status(service).get("State")

@@ -15,7 +15,7 @@ from metalswarm.deployment.plan import (
     newest_managers,
 )
 from metalswarm.deployment.verify import await_rollbacks
-from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent, EngineUnready
+from metalswarm.docker.api import PASSING_ERRORS, DockerApi, EngineRefused, EngineSilent
 from metalswarm.errors import HostError
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.supervision.services import Managers
@@ -24,7 +24,6 @@ from metalswarm.wait import Pending, wait_until
 
 __all__ = ["deploy_stack", "forget_hand_image", "newest_manager", "services_named", "update_service"]
 
-_PASSING = (EngineSilent, EngineUnready)
 _CONNECT_SECONDS = 8.0
 # Answers of managers that elect a leader, or that change the same service at the same time.
 _PASSING_SIGNS = ("out of sequence", "does not have a leader", "Unavailable", "DeadlineExceeded", "connection refused")
@@ -81,7 +80,7 @@ def deploy_stack(ctx: Context, cluster: str, managers: Managers, stack: Deployme
         probe,
         deadline=ctx.run.deadline(ctx.fleet.deadlines.swarm),
         next_step="run `metalswarm status`, which names the cause",
-        passing=(*_PASSING, HostError),
+        passing=(*PASSING_ERRORS, HostError),
     )
 
 
@@ -109,7 +108,7 @@ def update_service(ctx: Context, managers: Managers, service: str, edit: Callabl
         probe,
         deadline=ctx.run.deadline(ctx.fleet.deadlines.swarm),
         next_step="run `pulumi up` again, which continues",
-        passing=_PASSING,
+        passing=PASSING_ERRORS,
     )
 
 

@@ -21,7 +21,8 @@ from metalswarm.swarm.health.tasks import TaskHealth
 from metalswarm.swarm.redundancy.count import MAY_WORK, Redundancy
 from metalswarm.swarm.redundancy.guard import changing_hosts, restart_unlisted
 from metalswarm.swarm.redundancy.observe import read_redundancy
-from metalswarm.swarm.supervision.services import Managers, arriving_hosts
+from metalswarm.swarm.supervision.arrivals import arriving_hosts
+from metalswarm.swarm.supervision.services import Managers
 from metalswarm.swarm.tasks.listing import read_candidates
 from metalswarm.swarm.tasks.placement import NodeCandidate, fits
 from metalswarm.wait import Pending, wait_until

@@ -15,7 +15,7 @@ from metalswarm.context import Context
 from metalswarm.deployment.drift import VERSION_LABEL
 from metalswarm.deployment.images import IMAGE_LABEL, has_hand_image
 from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of, with_labels
-from metalswarm.docker.api import EngineSilent, EngineUnready
+from metalswarm.docker.api import PASSING_ERRORS
 from metalswarm.errors import ClusterError
 from metalswarm.swarm.supervision.services import Managers, diagnose, group_tasks
 from metalswarm.swarm.tasks.listing import read_candidates
@@ -106,7 +106,7 @@ def await_recovery(
             probe,
             deadline=ctx.run.deadline(_RECOVERY_SECONDS),
             fail=lambda late, seen: _StillFailing(late, seen=seen),
-            passing=(EngineSilent, EngineUnready),
+            passing=PASSING_ERRORS,
         )
     problem = "its update stays paused, because the same version still fails and the old tasks work"
     return {name: replace(state, problem=problem) for name, state in diagnosed(ctx, cluster, managers, failing).items()}

@@ -12,8 +12,8 @@ from metalswarm.cluster.scheduled_job import time_limit_of
 from metalswarm.context import Context
 from metalswarm.deployment.images import image_of, is_image
 from metalswarm.deployment.objects import Entry, id_of, name_of, update_status
-from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
-from metalswarm.errors import ClusterError
+from metalswarm.docker.api import PASSING_ERRORS, DockerApi
+from metalswarm.errors import Late
 from metalswarm.swarm.supervision.services import Managers, group_tasks, own_update_seconds
 from metalswarm.swarm.supervision.steady import read_clock
 from metalswarm.swarm.tasks.listing import read_candidates
@@ -31,13 +31,8 @@ __all__ = [
 ]
 
 REMOVED = "was removed during the update"
-_PASSING = (EngineSilent, EngineUnready)
 # Time in which Swarm begins an update, also if it elects a leader first.
 _NOTICE_SECONDS = 30.0
-
-
-class _Late(ClusterError):
-    """A wait has ended without its condition."""
 
 
 def running_images(tasks: Sequence[Entry], entry: Entry) -> Counter[str]:
@@ -67,10 +62,10 @@ def wrong_versions(ctx: Context, managers: Managers, images: Mapping[str, str]) 
             "the services run the images of their files",
             probe,
             deadline=ctx.run.deadline(_NOTICE_SECONDS),
-            fail=lambda late, seen: _Late(late, seen=seen, next_step="run `metalswarm status`, which names the cause"),
-            passing=_PASSING,
+            fail=lambda late, seen: Late(late, seen=seen, next_step="run `metalswarm status`, which names the cause"),
+            passing=PASSING_ERRORS,
         )
-    except _Late:
+    except Late:
         if not problems:  # no manager answered
             raise
     return {name: ServiceState(Phase.FAILS, problem) for name, problem in problems.items()}
@@ -116,13 +111,13 @@ def await_rollbacks(ctx: Context, managers: Managers, services: Collection[str])
         durations = [own_update_seconds(entry, len(api.nodes())) for entry in undecided(api)]
     if not durations:
         return
-    with suppress(_Late):
+    with suppress(Late):
         wait_until(
             "Swarm has finished or rolled back its updates",
             probe,
             deadline=ctx.run.deadline(max(durations) + _NOTICE_SECONDS),
-            fail=lambda late, seen: _Late(late, seen=seen),
-            passing=_PASSING,
+            fail=Late.of,
+            passing=PASSING_ERRORS,
         )
 
 
@@ -143,7 +138,7 @@ def roll_back(ctx: Context, managers: Managers, service: str) -> None:
         probe,
         deadline=ctx.run.deadline(ctx.fleet.deadlines.swarm),
         next_step="revert the edit, and run `pulumi up`",
-        passing=_PASSING,
+        passing=PASSING_ERRORS,
     )
     await_rollbacks(ctx, managers, [service])
 
@@ -176,13 +171,13 @@ def await_running_job(ctx: Context, managers: Managers, job: Entry) -> None:
     limit = time_limit_of(job["Spec"]) or ctx.fleet.deadlines.job
     if age >= limit:
         return
-    with suppress(_Late):
+    with suppress(Late):
         wait_until(
             f"the last run of job {name_of(job)} has ended",
             probe,
             deadline=ctx.run.deadline(limit - age),
-            fail=lambda late, seen: _Late(late, seen=seen),
-            passing=_PASSING,
+            fail=Late.of,
+            passing=PASSING_ERRORS,
         )
 
 

@@ -63,6 +63,10 @@ class EngineUnready(EngineRefused):
         return "not a swarm manager" in (self.seen or "") and "being prepared" not in (self.seen or "")
 
 
+PASSING_ERRORS = (EngineSilent, EngineUnready)
+"""Errors that a wait outlasts: an engine restarts, or the swarm elects a leader."""
+
+
 class DockerApi:
     """Calls to one engine. Use it as a context manager, and in one thread at a time.
 

@@ -8,13 +8,14 @@ from dataclasses import dataclass
 from metalswarm.cluster.quorum import Rule, waives
 from metalswarm.context import Context
 from metalswarm.errors import HostError, PlanRefused, SettingsError
+from metalswarm.host.connection import connect
 from metalswarm.host.firewall import blocked_by_peer, was_ready
 from metalswarm.host.plan import Shortfall
 from metalswarm.settings.access import Access
 from metalswarm.settings.spec import HostSpec, Moment, PowerState
 from metalswarm.ssh.server_end import server_end
 from metalswarm.ssh.session import Ssh
-from metalswarm.wait import LOOK_SECONDS, Pending, wait_until
+from metalswarm.wait import Pending, wait_until
 
 __all__ = ["find_wrong_address", "refuse_wrong_address"]
 
@@ -155,7 +156,7 @@ def _closed(ctx: Context, ssh: Ssh, others: Iterable[HostSpec], interface: str, 
     ports = [f"{_CONSUL_RPC}/tcp"]
     for other in others:
         try:
-            peer = ctx.ssh.connect(ctx.access(other.name), deadline=ctx.run.deadline(LOOK_SECONDS), auth_grace=0)
+            peer = connect(ctx, other.name)
             client, server = (peer, ssh) if inbound else (ssh, peer)
             seen = _observe(server)
             if (

@@ -11,6 +11,7 @@ from functools import partial
 from metalswarm.advice import on_host
 from metalswarm.context import Context
 from metalswarm.errors import HostError, SettingsError
+from metalswarm.host.connection import connect
 from metalswarm.host.plan import Shortfall
 from metalswarm.host.script import HostScript, parse_result
 from metalswarm.parallel import in_parallel
@@ -248,7 +249,7 @@ def member_addresses(ctx: Context, cluster: str) -> set[str]:
 
     def read(host: str) -> str:
         try:
-            ssh = ctx.ssh.connect(ctx.access(host), deadline=ctx.run.deadline(_PEER_SECONDS), auth_grace=0)
+            ssh = connect(ctx, host, _PEER_SECONDS)
             return observe_filter(ssh, interface or "").address
         except (HostError, SettingsError):
             ctx.run.progress(f"{host}: does not answer, so firewall commands lack its address on {interface}")
@@ -330,7 +331,7 @@ def _first_answering(ctx: Context, hosts: Sequence[HostSpec]) -> Ssh | None:
     peers = [peer for peer in hosts if was_ready(ctx, peer)]
     for peer in peers[:_PEERS]:
         try:
-            return ctx.ssh.connect(ctx.access(peer.name), deadline=ctx.run.deadline(_PEER_SECONDS), auth_grace=0)
+            return connect(ctx, peer.name, _PEER_SECONDS)
         except (HostError, SettingsError):
             continue
     return None

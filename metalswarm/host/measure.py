@@ -8,6 +8,7 @@ from pathlib import Path
 
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault
+from metalswarm.host.connection import connect
 from metalswarm.ssh.session import Ssh
 
 __all__ = ["MEASURES", "keep_speeds", "kept_speeds", "measure_hosts"]
@@ -76,11 +77,11 @@ def measure_hosts(ctx: Context, hosts: Sequence[str]) -> dict[str, dict[str, int
     found: dict[str, dict[str, int]] = {}
     for at, host in enumerate(hosts):
         ctx.run.progress(f"{host}: measuring")
-        ssh = _connect(ctx, host)
+        ssh = connect(ctx, host, ctx.fleet.deadlines.ssh)
         speeds = {"CPU": _number(ssh, _CPU)}
         peer = hosts[(at + 1) % len(hosts)]
         if peer != host:
-            speeds["network"] = _send(ssh, _connect(ctx, peer), _address(ctx, peer, host))
+            speeds["network"] = _send(ssh, connect(ctx, peer, ctx.fleet.deadlines.ssh), _address(ctx, peer, host))
         if ctx.fleet.hosts[host].purpose.has_docker:
             speeds["container log"] = _number(ssh, _LOG)
         found[host] = speeds
@@ -96,10 +97,6 @@ def keep_speeds(path: Path, speeds: Mapping[str, Mapping[str, int]]) -> None:
     """Replace the kept speeds of the measured hosts."""
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text(json.dumps({**kept_speeds(path), **speeds}, indent=1) + "\n", encoding="utf-8")
-
-
-def _connect(ctx: Context, host: str) -> Ssh:
-    return ctx.ssh.connect(ctx.access(host), deadline=ctx.run.deadline(ctx.fleet.deadlines.ssh))
 
 
 def _address(ctx: Context, receiver: str, sender: str) -> str:

@@ -6,6 +6,7 @@ from metalswarm.bmc.interface import Power
 from metalswarm.cluster.eviction import fence_edit, newly_fenced, undo_heal
 from metalswarm.context import Context, FencedHost
 from metalswarm.errors import SILENT, BmcError, HostError, HostFault, PlanRefused
+from metalswarm.host.connection import connect
 from metalswarm.machine.identity import other_machine, refuse_other_machine
 from metalswarm.machine.power import switch_off
 from metalswarm.settings.access import Access
@@ -138,7 +139,7 @@ def observe_power(ctx: Context, host: HostFacts, seconds: float = _GLANCE_SECOND
 
 def answers_ssh(ctx: Context, name: str) -> bool:
     try:
-        ctx.ssh.connect(ctx.access(name), deadline=ctx.run.deadline(_GLANCE_SECONDS), auth_grace=0)
+        connect(ctx, name, _GLANCE_SECONDS)
     except HostError as error:
         # A host on hold misses new keys. It has shown its host key before it refuses them.
         return error.fault is HostFault.AUTH and error.host == name

@@ -6,6 +6,7 @@ from ipaddress import ip_address, ip_interface, ip_network
 
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault
+from metalswarm.host.connection import connect
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.netboot.boot_host import service_address
 from metalswarm.netboot.server.task_archive import RamLink
@@ -50,7 +51,7 @@ def check_route(ctx: Context, boot: BootSpec, spec: MachineSpec) -> None:
     service, wanted = service_address(ctx, boot), ctx.fleet.hosts.get(spec.host)
     plan_link(boot, spec, wanted.network if wanted else None, service)
     try:
-        ssh = ctx.ssh.connect(ctx.access(spec.host), deadline=ctx.run.deadline(LOOK_SECONDS))
+        ssh = connect(ctx, spec.host)
         tried = ssh.run([*_CONNECT, service, str(PORT)], timeout=2 * LOOK_SECONDS, check=False)
     except HostError:
         return  # A broken system is a reason for a reinstallation.

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.context import Context
+from metalswarm.host.connection import connect
 from metalswarm.portainer.api import Agent, PortainerRefused, PortainerSilent, open_api
 from metalswarm.portainer.registration import AGENTS_URL, log_in
 from metalswarm.settings.spec import ClusterSpec, Fleet, PowerState
@@ -78,7 +79,7 @@ def observe_console(ctx: Context, cluster: ClusterSpec, nodes: Collection[Node])
     """
     server = cluster.manager.portainer
     assert server is not None
-    ssh = ctx.ssh.connect(ctx.access(server.host), deadline=ctx.run.deadline(_ANSWER_SECONDS))
+    ssh = connect(ctx, server.host, _ANSWER_SECONDS)
     agents: dict[str, str] = {}
     try:
         with open_api(ssh, timeout=_ANSWER_SECONDS) as api:

@@ -7,6 +7,7 @@ from typing import Any
 
 from metalswarm.compose.generated.portainer import SERVER
 from metalswarm.context import Context
+from metalswarm.host.connection import connect
 from metalswarm.portainer.api import open_api
 from metalswarm.settings.spec import HOST_LABEL
 from metalswarm.ssh.session import Ssh
@@ -40,7 +41,7 @@ def prepare_update(ctx: Context, cluster: str) -> None:
         host = data_host(entry, tasks, read_candidates(api))
     if host is None or off_limits(ctx, host):
         return
-    ssh = ctx.ssh.connect(ctx.access(host), deadline=ctx.run.deadline(ctx.fleet.deadlines.ssh))
+    ssh = connect(ctx, host, ctx.fleet.deadlines.ssh)
     _change_password(ctx, ssh, host, ctx.credentials.secret(wanted.password).removesuffix("\n"))
 
 

@@ -14,7 +14,7 @@ from functools import partial
 
 from metalswarm.cluster.quorum import may_restart
 from metalswarm.context import Context
-from metalswarm.docker.api import EngineSilent, EngineUnready
+from metalswarm.docker.api import PASSING_ERRORS
 from metalswarm.docker.spec import SOCKET, UNIT
 from metalswarm.host.service import forget_failure, observe_units, stop
 from metalswarm.rollout.health import NodeHealth
@@ -69,7 +69,7 @@ def hand_over(
         next_step="run `metalswarm status`, which shows the state of the managers",
         interval=0.5,
         host=host,
-        passing=(EngineSilent, EngineUnready),
+        passing=PASSING_ERRORS,
     )
     if leave_stopped:
         return partial(_resume, ctx, ssh, dependents)

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from metalswarm.advice import restart_docker
 from metalswarm.cluster.rollout_state.trials import Layer
 from metalswarm.context import Context
-from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
+from metalswarm.docker.api import PASSING_ERRORS, DockerApi
 from metalswarm.errors import ClusterError
 from metalswarm.rollout.health import NodeHealth
 from metalswarm.rollout.unchecked import end_trial, sync_marks
@@ -101,7 +101,7 @@ class RolledNode:
                 next_step="run `metalswarm status`, which has the cure for the managers",
             ),
             host=self.host,
-            passing=(EngineSilent, EngineUnready),
+            passing=PASSING_ERRORS,
         )
 
     def set_availability(self, manager: DockerApi, availability: str) -> None:

@@ -30,6 +30,7 @@ from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.docker.data import swarm_folder
 from metalswarm.errors import SILENT, Cancelled, ClusterError, HostError, MetalError
+from metalswarm.host.connection import connect
 from metalswarm.pki.secrets import derive
 from metalswarm.script_files import read_script
 from metalswarm.settings.secrets.seeds import Seeds, all_seeds
@@ -430,7 +431,7 @@ def _back_up_swarm(ctx: Context, cluster: str, folder: Path, api: DockerApi, vie
     if host is None or not reachable_hosts(ctx, [host]):
         raise _LeaderUnreachable(f"the leader of {cluster}, {leader.name}, is on hold, lost or not in the inventory")
     try:
-        ssh = ctx.ssh.connect(ctx.access(host), deadline=ctx.run.deadline(ctx.fleet.deadlines.evict))
+        ssh = connect(ctx, host, ctx.fleet.deadlines.evict)
     except HostError as error:
         if error.fault not in SILENT:
             raise

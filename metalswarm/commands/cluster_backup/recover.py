@@ -27,9 +27,10 @@ from metalswarm.consul.rotate import reissue_tokens
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.consul.state import observe_files, read_voters
 from metalswarm.context import Context
-from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
+from metalswarm.docker.api import PASSING_ERRORS, DockerApi
 from metalswarm.docker.data import data_folder, swarm_folder
 from metalswarm.errors import SILENT, HostError, PlanRefused
+from metalswarm.host.connection import connect
 from metalswarm.host.service import restart, start, stop
 from metalswarm.machine.identity import refuse_other_machine
 from metalswarm.machine.observe import own_power
@@ -136,7 +137,7 @@ def shrink_swarm(
     :raises ClusterError: the founder does not lead within the deadline `swarm`.
     """
     limits = ctx.fleet.deadlines
-    ssh = ctx.ssh.connect(ctx.access(founder), deadline=ctx.run.deadline(limits.ssh))
+    ssh = connect(ctx, founder, limits.ssh)
     path = f"{swarm_folder(ssh, ctx.fleet.docker.data_root)}/{KEY_FILE}"
     autolock = is_encrypted(file := ssh.read(path) or b"")
     with DockerApi(ssh) as api:
@@ -190,21 +191,21 @@ def force_new(ctx: Context, api: DockerApi, spec: NodeSpec, *, deadline: Deadlin
         deadline=deadline,
         next_step=continue_or_read_log("docker.service", spec.host),
         host=spec.host,
-        passing=(EngineSilent, EngineUnready),
+        passing=PASSING_ERRORS,
     )
 
 
 def rejoin(ctx: Context, cluster: str, host: str, *, founder: str) -> None:
     """Let a running manager drop its raft data and join the founder's swarm under a new node id."""
     limits = ctx.fleet.deadlines
-    ssh = ctx.ssh.connect(ctx.access(host), deadline=ctx.run.deadline(limits.ssh))
+    ssh = connect(ctx, host, limits.ssh)
     with DockerApi(ssh) as api:
         local = observe_local(ssh, api)
         if local.state is not LocalState.INACTIVE:
             ctx.run.progress(f"{host}: leaving its old swarm to join that of {founder}")
             leave(ssh, api, deadline=ctx.run.deadline(limits.engine))
     if local.node is not None:
-        manager = ctx.ssh.connect(ctx.access(founder), deadline=ctx.run.deadline(limits.ssh))
+        manager = connect(ctx, founder, limits.ssh)
         with DockerApi(manager) as asked:
             prune(asked, local.node, left=True, deadline=ctx.run.deadline(limits.down), host=host)
     spec = node_spec(ctx, cluster, host)
@@ -290,7 +291,7 @@ def _voter(ctx: Context, cluster: str, name: str) -> Voter:
     if wanted.hold or wanted.lost:  # never contacted; a lost host is off for good
         return Voter(name, manager, server, answers=False, power="off" if wanted.lost else "")
     try:
-        ssh = ctx.ssh.connect(ctx.access(name), deadline=ctx.run.deadline(_LOOK_SECONDS))
+        ssh = connect(ctx, name, _LOOK_SECONDS)
     except HostError as error:
         if error.fault not in SILENT:
             raise

@@ -12,6 +12,7 @@ from metalswarm.commands.cluster_backup.former import FormerVoter, decide_former
 from metalswarm.consul.state import observe_files
 from metalswarm.context import Context
 from metalswarm.errors import HostError, PlanRefused
+from metalswarm.host.connection import connect
 from metalswarm.local.manual import manual
 from metalswarm.machine.observe import is_off
 from metalswarm.machine.records import HostRecords
@@ -149,7 +150,7 @@ def _connect(ctx: Context, facts: HostFacts) -> Ssh | None:
     if facts.hold or facts.lost:
         return None
     try:
-        return ctx.ssh.connect(ctx.access(facts.name), deadline=ctx.run.deadline(_LOOK_SECONDS))
+        return connect(ctx, facts.name, _LOOK_SECONDS)
     except HostError as error:
         ctx.run.progress(f"{facts.name}: {error.what}")
         return None

@@ -26,7 +26,7 @@ from metalswarm.deployment.images import image_of
 from metalswarm.deployment.objects import Entry, id_of
 from metalswarm.docker.registry import registry_login
 from metalswarm.errors import ClusterError, MetalError
-from metalswarm.swarm.image_supply.images import connect
+from metalswarm.host.connection import connect
 from metalswarm.swarm.managers import open_manager
 from metalswarm.wait import Pending, wait_until
 

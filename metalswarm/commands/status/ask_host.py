@@ -18,6 +18,7 @@ from metalswarm.docker.config import observe_engine
 from metalswarm.docker.packet_filter import find_lost_rules
 from metalswarm.docker.spec import EngineStatus
 from metalswarm.errors import BmcError, BmcFault, Cancelled, HostError, MetalError
+from metalswarm.host.connection import connect
 from metalswarm.host.plan import Shortfall
 from metalswarm.host.ready import observe_ready
 from metalswarm.host.service import UnitState, observe_unit
@@ -27,10 +28,8 @@ from metalswarm.netboot.task import Event
 from metalswarm.parallel import in_background
 from metalswarm.settings.access import Access, BmcAddress
 from metalswarm.settings.spec import EngineRule, HostSpec, PowerState
-from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.addresses import read_move
 from metalswarm.swarm.spec import NodeSpec
-from metalswarm.wait import LOOK_SECONDS
 
 __all__ = ["SILENT", "Answer", "HostAnswers", "ask_host", "presence_of", "show_installation", "try_ask"]
 
@@ -109,8 +108,8 @@ def ask_host(ctx: Context, host: HostSpec) -> HostAnswers:
             ready = _installation(ctx, host.access) or ready
         engine = None if ready.condition in SILENT else try_ask(lambda: observe_engine(ctx, access))
         asks_consul = host.cluster and ready.condition not in SILENT
-        consul = try_ask(lambda: observe_unit(_ssh(ctx, host), CONSUL)).value if asks_consul else None
-        end = try_ask(lambda: certificate_end(_ssh(ctx, host))).value if consul else None
+        consul = try_ask(lambda: observe_unit(connect(ctx, host.name), CONSUL)).value if asks_consul else None
+        end = try_ask(lambda: certificate_end(connect(ctx, host.name))).value if consul else None
         in_swarm = host.cluster and engine and engine.value and engine.value.swarm == "active"
         moved = try_ask(lambda: read_move(ctx, NodeSpec.of(ctx.fleet, host.name))).value if in_swarm else None
         runs_docker = engine and engine.value and engine.value.active
@@ -152,11 +151,7 @@ def presence_of(seen: HostAnswers | None) -> Presence:
 
 
 def _lost_rules(ctx: Context, host: HostSpec) -> Shortfall | None:
-    return find_lost_rules(_ssh(ctx, host), kept=host.engine is EngineRule.KEEP)
-
-
-def _ssh(ctx: Context, host: HostSpec) -> Ssh:
-    return ctx.ssh.connect(ctx.access(host.name), deadline=ctx.run.deadline(LOOK_SECONDS), auth_grace=0)
+    return find_lost_rules(connect(ctx, host.name), kept=host.engine is EngineRule.KEEP)
 
 
 def _installation(ctx: Context, access: Access) -> ReadyStatus | None:

@@ -12,8 +12,9 @@ from metalswarm.deployment.builds.builder import Builder
 from metalswarm.docker.api import DockerApi
 from metalswarm.docker.layers import StoredLayers, has_built, unpack_image, write_missing
 from metalswarm.errors import ClusterError, HostError, MetalError
+from metalswarm.host.connection import connect
 from metalswarm.ssh.session import Ssh
-from metalswarm.swarm.image_supply.images import connect, copy_from, on_engines
+from metalswarm.swarm.image_supply.images import copy_from, on_engines
 
 _PART = 1 << 20
 

@@ -22,9 +22,10 @@ from metalswarm.docker.api import DockerApi, EngineRefused
 from metalswarm.docker.layers import note_build
 from metalswarm.docker.registry import registry_login
 from metalswarm.errors import Cancelled, MetalError, PlanRefused
+from metalswarm.host.connection import connect
 from metalswarm.locks import cluster_lock
 from metalswarm.masking import masked_output
-from metalswarm.swarm.image_supply.images import connect, on_engines
+from metalswarm.swarm.image_supply.images import on_engines
 from metalswarm.swarm.record import open_record
 from metalswarm.swarm.supervision.advice import pull_advice
 from metalswarm.swarm.supervision.services import any_manager

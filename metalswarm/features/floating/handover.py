@@ -8,9 +8,10 @@ from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault
 from metalswarm.features.floating.answers import Candidate, Connections
 from metalswarm.features.floating.files import AWAY, SCRIPT, UNIT
-from metalswarm.features.floating.peers import ask_hosts, connect
+from metalswarm.features.floating.peers import ask_hosts
 from metalswarm.features.floating.plan import advise_on_rival
 from metalswarm.features.floating.spec import NAME
+from metalswarm.host.connection import connect
 from metalswarm.host.service import ensure_active
 from metalswarm.locks import cluster_lock
 from metalswarm.ssh.session import Ssh

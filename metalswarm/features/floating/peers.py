@@ -8,13 +8,8 @@ from metalswarm.context import Context
 from metalswarm.errors import HostError
 from metalswarm.features.floating.answers import Candidate
 from metalswarm.features.floating.files import SCRIPT
+from metalswarm.host.connection import connect
 from metalswarm.parallel import in_parallel
-from metalswarm.ssh.session import Ssh
-from metalswarm.wait import LOOK_SECONDS
-
-
-def connect(ctx: Context, host: str) -> Ssh:
-    return ctx.ssh.connect(ctx.access(host), deadline=ctx.run.deadline(LOOK_SECONDS), auth_grace=0)
 
 
 def ask_hosts(ctx: Context, hosts: Collection[str], *arguments: str) -> dict[str, Candidate]:

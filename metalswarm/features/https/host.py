@@ -15,10 +15,11 @@ from metalswarm.features.demotion import postpone_until_demotion
 from metalswarm.features.https.client import lego_path, missing_programs, provide_lego, remove_other_downloads
 from metalswarm.features.https.credentials import read_variables, with_method
 from metalswarm.features.https.files import COMMAND, HOME, PROGRAM, PROXY_FILES, SETTINGS, TIMERS, UNITS
-from metalswarm.features.https.managers import connect, usable_managers
+from metalswarm.features.https.managers import usable_managers
 from metalswarm.features.https.plan import FEATURE, State
 from metalswarm.features.https.program.settings import DNS_VARIABLES, Settings
 from metalswarm.features.https.spec import HttpsRole
+from metalswarm.host.connection import connect
 from metalswarm.host.script import HostScript
 from metalswarm.host.service import UNIT_FOLDER, ensure_active, ensure_units, observe_units, remove_unit
 from metalswarm.parallel import in_parallel

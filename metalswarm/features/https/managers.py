@@ -11,10 +11,9 @@ from metalswarm.errors import HostError
 from metalswarm.features.https.files import COMMAND
 from metalswarm.features.https.program.plan import DomainReport
 from metalswarm.features.https.program.routes import RouteReport
+from metalswarm.host.connection import connect
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.spec import ClusterSpec
-from metalswarm.ssh.session import Ssh
-from metalswarm.wait import LOOK_SECONDS
 
 # A request to its socket would start a stopped engine.
 _ASK = f"""
@@ -26,10 +25,6 @@ exec {COMMAND.installed} "$@"
 def usable_managers(ctx: Context, cluster: ClusterSpec) -> list[str]:
     hosts = (ctx.fleet.hosts[name] for name in cluster.managers)
     return [host.name for host in hosts if not (host.hold or host.given_up or ctx.fencing.known(host.name))]
-
-
-def connect(ctx: Context, host: str) -> Ssh:
-    return ctx.ssh.connect(ctx.access(host), deadline=ctx.run.deadline(LOOK_SECONDS), auth_grace=0)
 
 
 def ask_managers(ctx: Context, cluster: ClusterSpec) -> dict[str, list[DomainReport] | str]:

@@ -9,8 +9,9 @@ from metalswarm.context import Context
 from metalswarm.deployment.objects import Entry
 from metalswarm.errors import HostError
 from metalswarm.features.https.containers import Container
-from metalswarm.features.https.managers import connect, usable_managers
+from metalswarm.features.https.managers import usable_managers
 from metalswarm.features.https.program.routes import PROXY_SERVICE, is_serving, proxy_address
+from metalswarm.host.connection import connect
 from metalswarm.host.script import HostScript
 from metalswarm.swarm.supervision.services import any_manager
 

@@ -12,11 +12,12 @@ from metalswarm.context import Context
 from metalswarm.errors import HostError, MetalError
 from metalswarm.features.https.files import COMMAND, HOME, SETTINGS
 from metalswarm.features.https.host import Unprepared, render_settings
-from metalswarm.features.https.managers import ask_managers, connect, read_log, usable_managers
+from metalswarm.features.https.managers import ask_managers, read_log, usable_managers
 from metalswarm.features.https.plan import FEATURE
 from metalswarm.features.https.program.plan import Certificate
 from metalswarm.features.https.program.settings import JOINED
 from metalswarm.features.https.status import HttpsStatus
+from metalswarm.host.connection import connect
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import ClusterSpec

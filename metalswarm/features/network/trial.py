@@ -14,6 +14,7 @@ from metalswarm.context import Context
 from metalswarm.errors import SILENT, HostError, HostFault, PlanRefused
 from metalswarm.features.network.plan import FILE, Seen
 from metalswarm.features.network.uplink import answering, lost_uplink, refuse_removal
+from metalswarm.host.connection import connect
 from metalswarm.host.facts import observe_facts
 from metalswarm.host.firewall import was_ready
 from metalswarm.host.network_plan import (
@@ -251,7 +252,7 @@ def _find_peers(ctx: Context, host: str) -> dict[str, dict[str, int]]:
     # The nearest address is probably in the same rack. Hosts of the same pool get the same new networks.
     for mate in (*mates[:1], *sorted(mates[1:], key=lambda each: each.pool != own.pool)):
         with suppress(HostError):
-            ssh = ctx.ssh.connect(ctx.access(mate.name), deadline=ctx.run.deadline(_LOOK_SECONDS))
+            ssh = connect(ctx, mate.name, _LOOK_SECONDS)
             found[mate.name] = _addresses(ssh)
         if len(found) == _PEERS or any(_has_networks(each, own.network) for each in found.values()):
             break

@@ -11,6 +11,7 @@ from metalswarm.consul.connect import reachable_hosts
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import Cancelled, MetalError
+from metalswarm.host.connection import connect
 from metalswarm.parallel import in_parallel
 from metalswarm.swarm.health.state import (
     Health,
@@ -80,6 +81,6 @@ def find_container(api: DockerApi, task: str) -> str:
 @contextmanager
 def open_engine(ctx: Context, host: str, seconds: float = _TIMEOUT_SECONDS) -> Iterator[DockerApi]:
     """Open the API of a host's engine, without waiting for a host that is down."""
-    ssh = ctx.ssh.connect(ctx.access(host), deadline=ctx.run.deadline(seconds).look(seconds))
+    ssh = connect(ctx, host, seconds, is_quiet=True)
     with DockerApi(ssh, timeout=seconds) as api:
         yield api

@@ -14,6 +14,7 @@ from metalswarm.docker.api import DockerApi
 from metalswarm.docker.archive import LocalImages
 from metalswarm.docker.image_copy import copy_images
 from metalswarm.errors import Cancelled, ClusterError, HostError, MetalError
+from metalswarm.host.connection import connect
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.validate import known_names
 from metalswarm.ssh.session import Ssh
@@ -21,11 +22,9 @@ from metalswarm.swarm.managers import open_manager
 from metalswarm.swarm.record import open_record
 from metalswarm.swarm.spec import HOST_LABEL
 from metalswarm.swarm.state import View
-from metalswarm.wait import LOOK_SECONDS
 
 __all__ = [
     "PARALLEL_TRANSFERS",
-    "connect",
     "copy_from",
     "copy_recorded",
     "find_outdated",
@@ -246,7 +245,3 @@ def _until_cancelled(ctx: Context, host: str, parts: Iterator[bytes]) -> Iterato
         if ctx.run.cancel.is_set():
             raise Cancelled("cancelled while sending an image", host=host, next_step="run the same command again")
         yield part
-
-
-def connect(ctx: Context, host: str) -> Ssh:
-    return ctx.ssh.connect(ctx.access(host), deadline=ctx.run.deadline(LOOK_SECONDS))

@@ -15,9 +15,10 @@ from metalswarm.docker.image_digest import layers_name, lend_manifests, name_by_
 from metalswarm.docker.registry import registry_login
 from metalswarm.docker.store import ImageStore, store_in_use
 from metalswarm.errors import ClusterError, HostError, MetalError
+from metalswarm.host.connection import connect
 from metalswarm.settings.spec import OnStuck
 from metalswarm.ssh.session import Ssh
-from metalswarm.swarm.image_supply.images import PARALLEL_TRANSFERS, connect, copy_from, on_engines
+from metalswarm.swarm.image_supply.images import PARALLEL_TRANSFERS, copy_from, on_engines
 from metalswarm.swarm.supervision.advice import pull_advice
 from metalswarm.swarm.supervision.steady import read_steady
 from metalswarm.swarm.tasks.listing import read_candidates, read_tasks, service_of, task_of

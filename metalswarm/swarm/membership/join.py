@@ -14,7 +14,7 @@ from metalswarm.cluster.verdict import Keep, Refuse, Wait
 from metalswarm.consul.register import CHECK_SECONDS, SWARM_CHECK
 from metalswarm.consul.stopped import start_stopped
 from metalswarm.context import Context
-from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready, read_data_folder
+from metalswarm.docker.api import PASSING_ERRORS, DockerApi, read_data_folder
 from metalswarm.docker.config import ensure_swarm_port, has_tls, remove_swarm_port
 from metalswarm.docker.data import refuse_lost_membership
 from metalswarm.errors import ClusterError, PlanRefused
@@ -95,7 +95,7 @@ def change_role(own: OwnEngine, manager: DockerApi, node: str, role: Role, *, de
         deadline=deadline,
         next_step=restart_docker(host),
         host=host,
-        passing=(EngineSilent, EngineUnready),
+        passing=PASSING_ERRORS,
     )
 
 
@@ -153,7 +153,7 @@ class _Member:
                 deadline=deadline,
                 fail=lambda late, seen: ClusterError(late, seen=seen, next_step=self._advice()),
                 host=self.host,
-                passing=(EngineSilent, EngineUnready),
+                passing=PASSING_ERRORS,
             )
 
     def _advice(self) -> str:

@@ -11,7 +11,7 @@ from metalswarm.advice import by_bmc, on_host, quorum_lost
 from metalswarm.cluster.quorum import Rule, waives
 from metalswarm.cluster.verdict import Wait
 from metalswarm.context import Context, FencedHost
-from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
+from metalswarm.docker.api import PASSING_ERRORS, DockerApi
 from metalswarm.docker.config import remove_swarm_port
 from metalswarm.docker.data import stranded_volumes
 from metalswarm.errors import Cancelled, ClusterError, MetalError, PlanRefused
@@ -153,7 +153,7 @@ class _Leaver:
             next_step="run the same command again, which continues. If it fails again, run `metalswarm status`, which "
             "names the cause",
             host=self.host,
-            passing=(EngineSilent, EngineUnready),
+            passing=PASSING_ERRORS,
         )
         if left and self.ssh is not None:
             self.ssh.remove(WITNESS_FILE)
@@ -333,7 +333,7 @@ class _Leaver:
             probe,
             deadline=deadline,
             host=self.host,
-            passing=(EngineSilent, EngineUnready),
+            passing=PASSING_ERRORS,
         )
 
     @contextmanager

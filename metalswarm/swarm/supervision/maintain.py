@@ -9,7 +9,7 @@ from metalswarm.actions import Action, Verb
 from metalswarm.advice import on_host
 from metalswarm.consul.plan import is_behind
 from metalswarm.context import Context
-from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent, EngineUnready
+from metalswarm.docker.api import PASSING_ERRORS, DockerApi, EngineRefused
 from metalswarm.errors import ClusterError
 from metalswarm.locks import cluster_lock
 from metalswarm.swarm.managers import ReachableManagers
@@ -26,8 +26,6 @@ __all__ = ["CA_LABEL", "JOIN_LABEL", "authority_left", "rebalance", "rotate_swar
 # Labels of the swarm. They are written in the same request as the rotation, so each number rotates exactly once.
 JOIN_LABEL = "metalswarm.join"
 CA_LABEL = "metalswarm.ca"
-
-_PASSING = (EngineSilent, EngineUnready)
 
 
 def rotate_swarm(ctx: Context, cluster: str, *, join: int = 1, ca: int = 1) -> str:
@@ -132,7 +130,7 @@ def _ask(ctx: Context, cluster: str, what: str, probe: Callable[[DockerApi], Any
             next_step=managers.next_step if seen == managers.seen else "run `pulumi up` again, which continues this",
         ),
         host=cluster,
-        passing=_PASSING,
+        passing=PASSING_ERRORS,
     )
 
 
@@ -191,5 +189,5 @@ def _spread(ctx: Context, cluster: str, manager: DockerApi, service: Service) ->
         probe,
         deadline=deadline,
         fail=lambda late, seen: ClusterError(late, seen=seen, next_step=diagnose(ctx, cluster, manager, entry)[1]),
-        passing=(EngineSilent, EngineUnready),
+        passing=PASSING_ERRORS,
     )

@@ -10,8 +10,8 @@ from metalswarm.advice import on_host
 from metalswarm.cluster.scheduled_job import RECORD_PREFIX, Job, jobs_in, schedule_of
 from metalswarm.cluster.timer_records import ENDED, Entry, records_in, unix_time, write_request
 from metalswarm.context import Context
-from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
-from metalswarm.errors import ClusterError, MetalError
+from metalswarm.docker.api import PASSING_ERRORS, DockerApi
+from metalswarm.errors import Late, MetalError
 from metalswarm.swarm.supervision.services import any_manager, job_seconds
 from metalswarm.swarm.supervision.steady import read_clock
 from metalswarm.wait import Pending, wait_until
@@ -22,10 +22,6 @@ _PAUSE_SECONDS = 20
 _DEPLOYMENT_SECONDS = 420
 # Time in which the timer records the result of a task.
 _RECORD_SECONDS = 30
-
-
-class _Late(ClusterError):
-    """A run has outlasted the deadline."""
 
 
 def read_jobs(api: DockerApi) -> list[Job]:
@@ -106,13 +102,13 @@ def _await_runs(ctx: Context, cluster: str, is_concerned: Callable[[Job], bool])
 
     with managers() as api:
         deadline = ctx.run.deadline(job_seconds(ctx, [job.service for job in read_jobs(api) if is_concerned(job)]))
-    with suppress(_Late):
+    with suppress(Late):
         return wait_until(
             "the runs of scheduled jobs have ended",
             probe,
             deadline=deadline,
-            fail=lambda late, seen: _Late(late, seen=seen),
-            passing=(EngineSilent, EngineUnready),
+            fail=Late.of,
+            passing=PASSING_ERRORS,
         )
     ctx.run.progress(f"{cluster}: warning: no longer waiting for {', '.join(sorted(awaited))} after {deadline}")
     return False

@@ -11,17 +11,16 @@ from typing import Any
 from metalswarm.advice import restart_docker
 from metalswarm.cluster.scheduled_job import time_limit_of
 from metalswarm.context import Context
-from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
-from metalswarm.errors import ClusterError
+from metalswarm.docker.api import PASSING_ERRORS, DockerApi
+from metalswarm.errors import ClusterError, Late
 from metalswarm.locks import timeout
-from metalswarm.settings.spec import Availability
 from metalswarm.swarm.health.tasks import TaskHealth
 from metalswarm.swarm.managers import ReachableManagers
-from metalswarm.swarm.network.mtu import may_lower_mtu
 from metalswarm.swarm.redundancy.observe import minimum_of
 from metalswarm.swarm.spec import DRAINED_LABEL
 from metalswarm.swarm.supervision.activity import HEALTH_CHECK, Activity
 from metalswarm.swarm.supervision.advice import advise, read_swarm
+from metalswarm.swarm.supervision.arrivals import joining_hosts
 from metalswarm.swarm.tasks.forced_update import replace_tasks
 from metalswarm.swarm.tasks.jobs import stop_job
 from metalswarm.swarm.tasks.listing import read_candidates, read_services, service_of, task_of
@@ -45,8 +44,6 @@ __all__ = [
     "Company",
     "Managers",
     "any_manager",
-    "arriving_hosts",
-    "await_cards",
     "await_ended",
     "await_services",
     "diagnose",
@@ -59,7 +56,6 @@ __all__ = [
 Managers = Callable[[], AbstractContextManager[DockerApi]]
 """Opens the API of a manager that answers."""
 
-_PASSING = (EngineSilent, EngineUnready)
 _NANO = 1e9
 # Seconds after which a task without a node is placed again, and after which the wait for a node ends.
 _REPLACE_SECONDS, _HOMELESS_SECONDS = 8.0, 25.0
@@ -377,7 +373,7 @@ def await_services(
 
     def has_workers() -> bool | Pending:
         with managers() as api:
-            joining = _joining(ctx, cluster, api)
+            joining = joining_hosts(ctx, cluster, api)
             left = watched.look(api, joining=True) if joining else []
         return Pending.awaiting(f"{', '.join(joining)} to join, or {_awaited(left)}") if left else True
 
@@ -398,7 +394,7 @@ def await_services(
 
     def wait(what: str, probe: Callable[[], bool | Pending], seconds: float) -> None:
         deadline = ctx.run.deadline(seconds)
-        wait_until(what, probe, deadline=deadline, fail=lambda late, seen: _Late(late, seen=seen), passing=_PASSING)
+        wait_until(what, probe, deadline=deadline, fail=Late.of, passing=PASSING_ERRORS)
 
     limits = ctx.fleet.deadlines
     whole += limits.move if any(map(minimum_of, entries)) else 0  # a new replica may have to copy all data
@@ -409,12 +405,12 @@ def await_services(
             wait("the jobs have ended", has_run_jobs, job_seconds(ctx, entries))
         try:
             await_result()
-        except _Late:
+        except Late:
             if company.is_starting or not company.others_start():
                 raise
             wait("the stacks that share its networks run", has_company, timeout(ctx, cluster) + limits.job)
             await_result()
-    except _Late as late:
+    except Late as late:
         if not watched.failures():  # no manager answered
             raise
         ctx.run.progress(f"{cluster}: {late.what}")
@@ -423,10 +419,6 @@ def await_services(
             for name, state in watched.failures().items()
         }
     return watched.failures()
-
-
-class _Late(ClusterError):
-    """The deadline of the common wait has passed."""
 
 
 def _awaited(left: Sequence[_Watch]) -> str:
@@ -496,43 +488,6 @@ def diagnose(ctx: Context, cluster: str, manager: DockerApi, entry: Mapping[str,
     return state, advise(seen, str(entry["Spec"]["Name"]), state.cause)
 
 
-def _joining(ctx: Context, cluster: str, manager: DockerApi) -> list[str]:
-    """Return the hosts that this run still brings into the swarm. Until a node has its labels, it is drained."""
-    there = {candidate.host for candidate in read_candidates(manager) if candidate.open}
-    return _expected(ctx, cluster, without=there)
-
-
-def arriving_hosts(ctx: Context, cluster: str, manager: DockerApi) -> list[str]:
-    """Return the hosts that this run still brings into the swarm, or makes managers."""
-    managers = ctx.fleet.clusters[cluster].managers
-    nodes = (node for node in read_candidates(manager) if node.open)
-    return _expected(ctx, cluster, {node.host for node in nodes if node.role == "manager" or node.host not in managers})
-
-
-def _expected(ctx: Context, cluster: str, without: Collection[str]) -> list[str]:
-    return [
-        host.name
-        for host in ctx.fleet.members(cluster)
-        if host.name not in without
-        and host.availability is Availability.ACTIVE
-        and not (host.hold or ctx.is_settled(host.name) or ctx.slots.has_failed(host.name))
-        and not ctx.slots.is_passed_over(host.name)
-    ]
-
-
-def await_cards(ctx: Context, cluster: str, managers: Managers) -> None:
-    """Before the first services fix the swarm's MTU, wait for the hosts that join. One may have a smaller card."""
-
-    def probe() -> bool | Pending:
-        with managers() as api:
-            joining = _joining(ctx, cluster, api) if may_lower_mtu(api) else []
-        return Pending(f"not joined yet: {', '.join(joining)}", last=False) if joining else True
-
-    if ctx.fleet.clusters[cluster].swarm.mtu is None:
-        deadline = ctx.run.deadline(timeout(ctx, cluster))
-        wait_until("the MTU of all hosts is known", probe, deadline=deadline, passing=_PASSING)
-
-
 def await_ended(ctx: Context, managers: Managers, services: Collection[str]) -> None:
     """Wait until the tasks of removed services have stopped, so that networks and volumes are free.
 
@@ -558,7 +513,7 @@ def await_ended(ctx: Context, managers: Managers, services: Collection[str]) -> 
         probe,
         deadline=ctx.run.deadline(ctx.fleet.deadlines.drain),
         fail=lambda late, seen: ClusterError(late, seen=seen, next_step=restart_docker(*hosts)),
-        passing=_PASSING,
+        passing=PASSING_ERRORS,
     )
 
 

@@ -9,7 +9,7 @@ from typing import TypeVar
 from metalswarm.actions import Action, Verb
 from metalswarm.compose.services.volumes import HERE, VOLUME_LABEL, bound_volumes, with_volumes
 from metalswarm.context import Context
-from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent, EngineUnready
+from metalswarm.docker.api import PASSING_ERRORS, DockerApi, EngineRefused
 from metalswarm.settings.codec import encode
 from metalswarm.swarm.labels import Changes, change_labels
 from metalswarm.swarm.managers import ReachableManagers
@@ -54,7 +54,7 @@ class Record:
             probe,
             deadline=self.ctx.run.deadline(self.ctx.fleet.deadlines.swarm),
             next_step=self._managers.next_step,
-            passing=(EngineSilent, EngineUnready),
+            passing=PASSING_ERRORS,
         )
 
     def look(self) -> Seen:

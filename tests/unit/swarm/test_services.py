@@ -307,7 +307,7 @@ def test_the_end_of_a_wait_claims_no_success_and_no_join(
         lines.append(line)
         swarm.add("web", "rejected", NO_IMAGE)
 
-    monkeypatch.setattr(services, "_joining", lambda *_: joining)
+    monkeypatch.setattr(services, "joining_hosts", lambda *_: joining)
     monkeypatch.setattr(services, "timeout", lambda *_: 10)
     fleet = SimpleNamespace(facts=lambda _: None, deadlines=SimpleNamespace(swarm=10, job=10))
     ctx: Any = SimpleNamespace(run=Run(progress=reject_after), fleet=fleet)
