@@ -95,16 +95,25 @@ def test_a_partition_of_the_primary(site: ReplicatedSite, writes: Writes) -> Non
 
 
 @pytest.mark.usefixtures("no_write_is_lost")
-@pytest.mark.parametrize(
-    ("edit", "renewed"),
-    [({"reboot": "once"}, "boot id"), ({"generation": 2}, "machine id")],
-    ids=["reboot", "reinstall"],
-)
-def test_a_rolling_change_of_all_hosts(site: ReplicatedSite, edit: dict, renewed: str) -> None:
-    before = {host: host_identity(site.stack.lab, host)[renewed] for host in HOSTS}
-    site.stack.fleet["pools"]["core"] |= edit
+def test_a_rolling_reboot(site: ReplicatedSite) -> None:
+    before = identities(site, "boot id")
+    site.stack.fleet["pools"]["core"]["reboot"] = "once"
     site.up().expect()
-    assert all(host_identity(site.stack.lab, host)[renewed] != before[host] for host in HOSTS)
+    assert before.isdisjoint(identities(site, "boot id"))
+
+
+@pytest.mark.usefixtures("no_write_is_lost")
+def test_a_reinstall_of_all_three_hosts(site: ReplicatedSite) -> None:
+    """They are the managers, so an update may reinstall only one of them."""
+    before = identities(site, "machine id")
+    for host in HOSTS:
+        site.stack.fleet.setdefault("hosts", {})[host] = {"generation": 2}
+        site.up().expect()
+    assert before.isdisjoint(identities(site, "machine id"))
+
+
+def identities(site: ReplicatedSite, kind: str) -> set[str]:
+    return {host_identity(site.stack.lab, host)[kind] for host in HOSTS}
 
 
 def test_a_replica_that_stops_streaming_is_restarted(site: ReplicatedSite) -> None:

@@ -26,6 +26,8 @@ _TUTORIAL = "lab/tutorial (long)"
 """Job whose idle cluster needs up to one processor. Beside another job, it has too little left for its updates."""
 _THREE_SERVERS, _THREE_KERNELS = "lab/three_servers ordinary (long)", "lab/three_servers own_kernel (long)"
 """Jobs in which one cluster goes through all steps of a guide, with a reboot of each host and a replacement."""
+_REPLICATED = "lab/replicated_database (long)"
+"""Job in which clients write to one database through all failures. Its idle cluster needs more than one processor."""
 _STORY = "lab/main_path"
 """Job in which one cluster goes from its first update to the repair of a dead host."""
 _EMULATED = ("boot_host", "boot_parts", "console", "first_rack", "media", "netboot", "over_ssh", "production")
@@ -34,7 +36,7 @@ _OWN_KERNEL = ("application_ingress", "own_kernel", "power_cut")
 
 def is_too_long(job: str, seconds: float) -> bool:
     exempt = (_PRODUCTION, _OVER_SSH, _ENVIRONMENTS, _APPLICATIONS, _INGRESS, _APPLICATION_INGRESS)
-    return seconds > _LONGEST and job not in (*exempt, _STORY, _THREE_SERVERS, _THREE_KERNELS)
+    return seconds > _LONGEST and job not in (*exempt, _STORY, _THREE_SERVERS, _THREE_KERNELS, _REPLICATED)
 
 
 @dataclass(frozen=True)
@@ -67,7 +69,7 @@ class Group:
 
     @property
     def runs_alone(self) -> bool:
-        return self.name in (_PRODUCTION, _TUTORIAL, _INGRESS, _THREE_KERNELS)
+        return self.name in (_PRODUCTION, _TUTORIAL, _INGRESS, _THREE_KERNELS, _REPLICATED)
 
     @property
     def needs_built_kernel(self) -> bool:
