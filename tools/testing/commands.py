@@ -177,11 +177,7 @@ def _long(run: Run, folder: str | None, minutes: float | None, since: float | No
     if folder:
         groups = _about(folder, groups)
     if minutes and minutes < _LAB_MINUTES and not folder:
-        # Short jobs come first, because a run in which no test ends has failed.
-        checks = sorted(map(_of_group, _without_servers(run, groups)), key=lambda check: check.seconds > _SHORT_SECONDS)
-        until = (since or time.monotonic()) + minutes * 60
-        run.check(checks, lanes=2, until=until)
-        run.retry(checks, until=until + _RETRY)
+        _long_without_servers(run, groups, until=(since or time.monotonic()) + minutes * 60)
         return
     say("Missing Debian packages are installed and stay: those of `make test-integration`, QEMU and its firmware.")
     groups, builds = _with_builds(run, groups, has_budget=bool(minutes))
@@ -216,13 +212,17 @@ def _with_builds(run: Run, groups: list[Group], *, has_budget: bool) -> tuple[li
     return groups, builds
 
 
-def _without_servers(run: Run, groups: Sequence[Group]) -> list[Group]:
-    """Return the groups that need only Pulumi, and record the others as left out."""
+def _long_without_servers(run: Run, groups: Sequence[Group], *, until: float) -> None:
+    """Run the groups that need only Pulumi, and record the others as left out."""
     say(f"With less than {_LAB_MINUTES} minutes, only long tests of the engine run.")
     for group in groups:
         if not group.needs_only_pulumi:
             run.record(group.name, Result(left_out=group.size))
-    return [group for group in groups if group.needs_only_pulumi]
+    checks = [_of_group(group) for group in groups if group.needs_only_pulumi]
+    # Short jobs come first, because a run in which no test ends has failed.
+    checks.sort(key=lambda check: check.seconds > _SHORT_SECONDS)
+    run.check(checks, lanes=2, until=until)
+    run.retry(checks, until=until + _RETRY)
 
 
 def _without_modern_hosts(run: Run, groups: Sequence[Group]) -> list[Group]:
