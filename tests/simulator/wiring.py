@@ -73,7 +73,7 @@ for _path, _result in {
     "machine.console_log.showing_console": nullcontext(),
     "project.locks.is_held_by_killed_run": False,
     "swarm.addresses.observe_move": "",
-    "swarm.mtu.read_card": ("eth0", 1500),
+    "swarm.network.mtu.read_card": ("eth0", 1500),
 }.items():
     _FUNCTIONS[_path] = lambda *given, _result=_result, **named: _result
 
@@ -130,7 +130,7 @@ def _by_identity(*given: Any, **named: Any) -> tuple[Any, ...]:
 
 # Parsing, printing and certificates, which most histories share, with the key of each call.
 _REMEMBERED = {
-    "compose.document.read_document": lambda text: text,
+    "compose.syntax.document.read_document": lambda text: text,
     "compose.prepare.prepare_stacks": with_stacks,
     "features.backups.keys.keeper_certificate": lambda *given: given,
     "commands.review.quiet_settings.describe_quiet_settings": _by_identity,
@@ -142,8 +142,8 @@ _REMEMBERED = {
         now.simulation.files["inventory.yaml"],
         root,
     ),
-    "swarm.listing.service_of": id,
-    "volumes.observe.consumer_of": _by_identity,
+    "swarm.tasks.listing.service_of": id,
+    "volumes.records.observe.consumer_of": _by_identity,
 }
 
 
@@ -210,7 +210,7 @@ def _pull_image(api: DockerApi, name: str, login: Any, *, deadline: Any) -> None
         api._ssh.host.images.add(name)
 
 
-@_replaces("swarm.images.copy_from")
+@_replaces("swarm.image_supply.images.copy_from")
 def _copy_from(ctx: Context, ssh: Ssh, api: DockerApi, other: str, name: str) -> bool:
     source = _connect(ctx, ctx.access(other), 15)
     with ssh.change(f"copy {name} from {other}", engine=True):
@@ -427,7 +427,7 @@ def _replacements() -> list[tuple[Any, str, Any]]:
         "features.backups.status",
         "cli.status",
         "cli.volume",
-        "volumes.listing",
+        "volumes.inspecting.listing",
         "components.internal.inputs",
     ):
         import_module(f"metalswarm.{name}")

@@ -1,1 +1,1 @@
-"""What keys and labels add to a service: routes, schedules, volumes, and the order and safety of its updates."""
+"""Routes, schedules and volumes of services, and the order and safety of their updates."""

@@ -14,6 +14,7 @@ MODULES = (
     "metalswarm.consul.formed",
     "metalswarm.consul.join",
     "metalswarm.consul.leave",
+    "metalswarm.consul.stack_tokens",
     "metalswarm.consul.state",
     "metalswarm.docker.config",
     "metalswarm.docker.engine",

@@ -1,4 +1,4 @@
-"""Whether a task works, according to its container.
+"""The health of a task, according to its container.
 
 If the swarm elects a leader while a task waits for its first health check, the node reports the task as running at
 once, and never adds it to Swarm's DNS and load balancer. Only a new task cures that.

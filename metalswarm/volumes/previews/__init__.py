@@ -1,1 +1,1 @@
-"""What a preview says about volumes."""
+"""The lines of a preview about volumes."""

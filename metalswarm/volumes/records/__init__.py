@@ -1,1 +1,1 @@
-"""What the swarm and the data directory record about volumes, and the lock for changes."""
+"""Records of volumes in the swarm and in the data directory, and the lock for changes."""

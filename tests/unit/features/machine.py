@@ -221,8 +221,8 @@ class Machine:
             ),
             "features.network.host.change_network": self._change_network,
             "features.ssh_keys.host.log_in_again": lambda *_: self._does("login"),
-            "settings.credentials.Credentials.ssh_login": lambda *_: SshLogin.parse(LOGIN),
-            "settings.credentials.Credentials.secret": lambda _, name: f"https://{name}.example.net/",
+            "settings.secrets.credentials.Credentials.ssh_login": lambda *_: SshLogin.parse(LOGIN),
+            "settings.secrets.credentials.Credentials.secret": lambda _, name: f"https://{name}.example.net/",
             "features.timers.host.remove_unit": lambda ssh, *units, **_: self.remove(
                 *(f"/etc/systemd/system/{unit}" for unit in units)
             ),

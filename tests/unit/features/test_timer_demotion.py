@@ -43,7 +43,11 @@ def test_the_timers_stay_until_the_node_loses_its_role(stack, machine, monkeypat
     stack.up(managed_by("n1"))
     change_schedules(True, None)
     assert all(machine.read_all(TIMER, SETTINGS))
-    for name in ("swarm.join.ensure_node", "swarm.leave.ensure_removed", "volumes.update.ClusterVolumes"):
+    for name in (
+        "swarm.membership.join.ensure_node",
+        "swarm.membership.leave.ensure_removed",
+        "volumes.updating.update.ClusterVolumes",
+    ):
         monkeypatch.setattr(f"metalswarm.{name}", Mock())
     if how == "leaves":
         PROVIDERS["SwarmNode"].delete_remote(manager)

@@ -242,6 +242,9 @@ class Site:
     def with_run(self, run: Run) -> Site:
         return replace(self, run=run)
 
+    def shared(self, kind: type) -> Any:
+        return kind()
+
     def access(self, host: str) -> Access:
         return self.fleet.hosts[host].access
 

@@ -168,7 +168,7 @@ def watching(swarm: Swarm, clock: Clock) -> Any:
         def progress(self, line: str) -> None:
             clock.lines.append(line)
 
-    context = SimpleNamespace(run=Run(), fleet=SimpleNamespace(facts=lambda _: None))
+    context = SimpleNamespace(run=Run(), fleet=SimpleNamespace(facts=lambda _: None), shared=lambda kind: kind())
     yield _Watches(context, "blue", swarm.services())
 
 
@@ -310,6 +310,6 @@ def test_the_end_of_a_wait_claims_no_success_and_no_join(
     monkeypatch.setattr(services, "joining_hosts", lambda *_: joining)
     monkeypatch.setattr(services, "timeout", lambda *_: 10)
     fleet = SimpleNamespace(facts=lambda _: None, deadlines=SimpleNamespace(swarm=10, job=10))
-    ctx: Any = SimpleNamespace(run=Run(progress=reject_after), fleet=fleet)
+    ctx: Any = SimpleNamespace(run=Run(progress=reject_after), fleet=fleet, shared=lambda kind: kind())
     assert await_services(ctx, "blue", lambda: nullcontext(swarm), ["web"])["web"].cause == NO_IMAGE
     assert lines[-1].startswith(last_line)
