@@ -17,7 +17,6 @@ from metalswarm.compose.normal_form import has_docker, normalise_here
 from metalswarm.compose.output_cache import OutputCache
 from metalswarm.compose.prepare import prepare_stacks
 from metalswarm.compose.syntax.names import secret_name
-from metalswarm.compose.values import digest_logins, read_values
 from metalswarm.errors import SettingsError
 from metalswarm.features.backups.login import check_logins
 from metalswarm.features.timer_inputs import has_schedules, with_timers
@@ -26,6 +25,7 @@ from metalswarm.runtime.program.last_plans import last_plans_of
 from metalswarm.settings.codec import encode
 from metalswarm.settings.secrets.credentials import Credentials, secret_names
 from metalswarm.settings.spec import ClusterSpec, Fleet
+from metalswarm.swarm.stacks_values import digest_logins, read_values
 
 __all__ = [
     "Secrets",

@@ -102,7 +102,7 @@ MOVED = {
     "providers.acts": "runtime.provider.acts",
     "providers.cli_process": "runtime.command.cli_process",
     "providers.destroying": "runtime.provider.destroying",
-    "deployment.values": "compose.values",
+    "deployment.values": "swarm.stacks_values",
     "providers.former": "compat.classes",
     "providers.leftovers": "runtime.provider.leftovers",
     "providers.presence": "runtime.provider.presence",
@@ -133,7 +133,6 @@ MOVED = {
     "swarm.stacks_drift": "deployment.drift",
     "swarm.stacks_images": "deployment.images",
     "swarm.stacks_plan": "deployment.plan",
-    "swarm.stacks_values": "compose.values",
     "trials": "cluster.rollout_state.trials",
 }
 """Present place of each module in `metalswarm`. After a colon: the object whose methods its functions have become."""

@@ -12,7 +12,6 @@ from metalswarm.compose.deployment import Deployment, deployment_of
 from metalswarm.compose.normal_form import has_docker, normalise_here, with_mtu
 from metalswarm.compose.output_cache import OutputCache
 from metalswarm.compose.prepare import Prepared, prepare_stacks
-from metalswarm.compose.values import read_values
 from metalswarm.consul.stack_tokens import revoke_unused
 from metalswarm.context import Context
 from metalswarm.deployment.builds.stock import find_missing, remove_old_images
@@ -45,6 +44,7 @@ from metalswarm.swarm.health.tasks import find_ailing
 from metalswarm.swarm.managers import ReachableManagers, open_manager
 from metalswarm.swarm.network.mtu import detected_mtu
 from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
+from metalswarm.swarm.stacks_values import read_values
 from metalswarm.swarm.supervision.arrivals import await_cards
 from metalswarm.swarm.supervision.services import any_manager
 from metalswarm.swarm.tasks.listing import read_tasks

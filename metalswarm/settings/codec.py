@@ -68,12 +68,8 @@ def _reader(kind: Any, items: Callable[[Any], Any]) -> Callable[[Any], Any]:
     :param items: returns the fields of a dataclass that the data may have.
     """
     origin, args = get_origin(kind), get_args(kind)
-    if origin in (Union, types.UnionType) and type(None) not in args:  # a switch, or a value in place of `true`
-        (other,) = (_reader(arg, items) for arg in args if arg is not bool)
-        return lambda data: data if isinstance(data, bool) else other(data)
     if origin in (Union, types.UnionType):
-        (real,) = (_reader(arg, items) for arg in args if arg is not type(None))
-        return lambda data: None if data is None or data in ("", {}) else real(data)
+        return _union_reader(args, items)
     if isinstance(kind, type) and is_dataclass(kind):
         hints = _hints(kind)
         members = {item.name: _reader(hints[item.name], items) for item in items(kind)}
@@ -85,6 +81,15 @@ def _reader(kind: Any, items: Callable[[Any], Any]) -> Callable[[Any], Any]:
         member = _reader(args[1], items)
         return lambda data: {str(key): member(value) for key, value in data.items()}
     return (lambda data: data) if kind is Any or origin is Literal else cast(Callable[[Any], Any], kind)
+
+
+def _union_reader(kinds: tuple[Any, ...], items: Callable[[Any], Any]) -> Callable[[Any], Any]:
+    """Return the reader of an optional value, or of a switch that may have a value in place of `true`."""
+    if type(None) in kinds:
+        (real,) = (_reader(kind, items) for kind in kinds if kind is not type(None))
+        return lambda data: None if data is None or data in ("", {}) else real(data)
+    (other,) = (_reader(kind, items) for kind in kinds if kind is not bool)
+    return lambda data: data if isinstance(data, bool) else other(data)
 
 
 def plain_values(value: Any) -> dict[str, Any]:

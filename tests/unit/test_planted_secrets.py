@@ -10,12 +10,12 @@ from metalswarm.commands.report.facts import page_of
 from metalswarm.commands.report.page import render_page
 from metalswarm.commands.status.report import Check
 from metalswarm.compose.stacks import read_sources
-from metalswarm.compose.values import read_values
 from metalswarm.context import Context
 from metalswarm.logs.debug_log import logged
 from metalswarm.logs.update_log import UpdateLog
 from metalswarm.runtime.provider.session import Session
 from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.swarm.stacks_values import read_values
 from metalswarm.swarm.tasks.task_errors import TaskErrors
 from metalswarm.wait import Run
 from tests.planted_secrets import STORED, leaks, plant, printed

@@ -89,15 +89,22 @@ def find_ailing(
     working.update(task for task, health in answers.items() if health is Health.HEALTHY)
     silent.update(asked[task] for task, health in answers.items() if health is Health.UNKNOWN)
     suspects = [task for task in unseen if answers.get(task.id) in (Health.STARTING, Health.UNLISTED)]
-    if not suspects:
-        return []
-    # A task also leaves the DNS when it begins to stop, which may have happened since the caller has read it.
-    services = {task.service for task in suspects}
-    entries = {entry["ID"]: entry for entry in manager.services() if entry["ID"] in services and _serves(entry)}
-    current = {task.id for task in read_tasks(manager, entries) if _is_meant_to_run(task)}
+    services = _read_serving(manager, suspects)
     return [
-        Ailing(task, entries[task.service], asked[task.id], answers[task.id]) for task in suspects if task.id in current
+        Ailing(task, services[task.id], asked[task.id], answers[task.id]) for task in suspects if task.id in services
     ]
+
+
+def _read_serving(manager: DockerApi, tasks: Collection[Task]) -> dict[str, _Entry]:
+    """Return the service of each task that is still meant to serve, by the task's ID.
+
+    A task also leaves the DNS when it begins to stop, which may have happened since the caller has read it.
+    """
+    if not tasks:
+        return {}
+    ids = {task.service for task in tasks}
+    entries = {entry["ID"]: entry for entry in manager.services() if entry["ID"] in ids and _serves(entry)}
+    return {task.id: entries[task.service] for task in read_tasks(manager, entries) if _is_meant_to_run(task)}
 
 
 def as_starting(tasks: Iterable[Task], ailing: Iterable[Ailing]) -> list[Task]:

@@ -8,12 +8,12 @@ from dataclasses import replace
 from functools import partial
 
 from metalswarm.compose.stacks import read_sources
-from metalswarm.compose.values import read_values
 from metalswarm.context import Context
 from metalswarm.errors import Cancelled, MetalError, SettingsError
 from metalswarm.host.escape_codes import strip_escape_codes
 from metalswarm.host.script import HostScript
 from metalswarm.masking import knows_stack_secrets, masked, masked_output
+from metalswarm.swarm.stacks_values import read_values
 from metalswarm.swarm.tasks.placement import NodeCandidate, Task, cause_of
 
 __all__ = ["TaskErrors", "plain_lines"]

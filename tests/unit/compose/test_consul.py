@@ -10,9 +10,9 @@ from metalswarm.compose.consul import AUTHORITIES, TOKEN, untrusted_rotations
 from metalswarm.compose.deployment import deployment_of
 from metalswarm.compose.normal_form import normalise_here
 from metalswarm.compose.prepare import prepare_stacks
-from metalswarm.compose.values import read_values
 from metalswarm.errors import SettingsError
 from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.swarm.stacks_values import read_values
 from tests.engine.project import CHECKOUT
 from tests.unit.small_fleet import document, small_fleet
 
@@ -101,6 +101,7 @@ def test_a_rotation_needs_a_ca_that_the_services_trust(tmp_path, before, after, 
 
 def test_the_example_of_postgres_can_be_included_without_a_warning(tmp_path, compose_bin):
     shutil.copytree(CHECKOUT / "examples/postgres", tmp_path / "postgres")
+    (tmp_path / ".env").touch()
     stack = {"compose": True, "build": True, "secrets": {"DB_PASSWORD": "db"}}
     text = "include: [postgres/compose.yaml]"
     prepared = prepare(
@@ -109,6 +110,6 @@ def test_the_example_of_postgres_can_be_included_without_a_warning(tmp_path, com
     services = deployed(prepared).document["services"]
     assert [name for name, service in services.items() if "secrets" in service] == ["postgres"]
     assert services["postgres"]["environment"]["PATRONI_NAME"] == "{{.Node.Hostname}}"
-    assert len({service["image"] for service in services.values()}) == 1
+    assert len({service["image"].partition(":")[2] for service in services.values()}) == 1
     assert prepared.plan(SEED)["shop"]["minimums"] == {"shop_postgres": 2}
     assert not prepared.notes

@@ -6,9 +6,9 @@ import base64
 
 import pytest
 
-from metalswarm.compose.values import digest_logins
 from metalswarm.errors import SettingsError
 from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.swarm.stacks_values import digest_logins
 
 SEED = {"metalswarm:seed": base64.b64encode(b"s" * 32).decode()}
 
