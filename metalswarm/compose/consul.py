@@ -21,7 +21,9 @@ TOKEN, AUTHORITIES = "metalswarm-consul-token", "metalswarm-consul-ca"
 TRUSTED_KEY = "consul:trusted"
 """Key of those rotation numbers among the values of secrets. No profile has a colon."""
 
-_PORT = 8501
+API_PORT = 8501
+"""Port of the HTTPS API of each agent."""
+
 _UNREAD = "unread"
 
 
@@ -70,7 +72,7 @@ class ConsulAccess:
     def variables(self, stack: str) -> dict[str, str]:
         """Return the environment of a service. Consul's own command and libraries read the first three."""
         return {
-            "CONSUL_HTTP_ADDR": f"https://{self.name}:{_PORT}",
+            "CONSUL_HTTP_ADDR": f"https://{self.name}:{API_PORT}",
             "CONSUL_CACERT": f"/run/secrets/{AUTHORITIES}",
             "CONSUL_HTTP_TOKEN_FILE": f"/run/secrets/{TOKEN}",
             "CONSUL_KEY_PREFIX": key_prefix(stack),

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from metalswarm.compose.consul import API_PORT
 from metalswarm.settings.access import Access
 from metalswarm.settings.codec import LOCAL
 from metalswarm.settings.spec import Artifact, Fleet, Identity
@@ -154,7 +155,7 @@ UNIT = "consul.service"
 ENTRY_UNIT = "metalswarm-node-entry.service"
 ENTRY_TIMER = "metalswarm-node-entry.timer"
 
-HTTPS_PORT = 8501
+HTTPS_PORT = API_PORT
 SERF_PORT = 8301
 ENGINE_PORT = 2376
 SWARM_GOSSIP_PORT = 7946

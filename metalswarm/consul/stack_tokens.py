@@ -25,10 +25,9 @@ _DESCRIPTION = re.compile(r"services of the Docker stack (\S+), by Metalswarm")
 def grant_access(ctx: Context, cluster: str, *, stack: str) -> None:
     """Create the token of a stack before its services get it. Its earlier tokens stay valid.
 
-    :raises ClusterError: Consul has no leader, or the services would not trust its servers.
+    :raises ClusterError: Consul has no leader.
     """
     spec = MemberSpec.asking(ctx.fleet, cluster)
-    _await_authority(ctx, spec, stack)
     secrets, description = spec.secrets(ctx), f"services of the Docker stack {stack}, by Metalswarm"
     # Consul has no rule for the sessions of one token. A lock needs a session.
     rules = f'key_prefix "{key_prefix(stack)}" {{ policy = "write" }}\nsession_prefix "" {{ policy = "write" }}\n'
@@ -77,8 +76,9 @@ def _stack_in(description: str) -> str:
     return match[1] if (match := _DESCRIPTION.fullmatch(description)) else ""
 
 
-def _await_authority(ctx: Context, spec: MemberSpec, stack: str) -> None:
+def await_authority(ctx: Context, cluster: str, stack: str) -> None:
     """Wait for a rotation that the hosts get in the same update. The released services no longer trust the old CA."""
+    spec = MemberSpec.asking(ctx.fleet, cluster)
 
     def read_signer(host: str) -> int | None:
         try:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from metalswarm.consul.stack_tokens import grant_access
+from metalswarm.consul.stack_tokens import await_authority, grant_access
 from metalswarm.context import Context
 from metalswarm.docker.api import PASSING_ERRORS
 from metalswarm.locks import timeout
@@ -11,8 +11,20 @@ from metalswarm.swarm.supervision.services import any_manager
 from metalswarm.wait import Pending, wait_until
 
 
+class _ReadyConsuls(set[str]):
+    """The clusters whose Consul has its new servers and its new CA in this update."""
+
+
 def prepare_consul(ctx: Context, cluster: str, *, stack: str) -> None:
-    """Wait for the Consul servers that this update adds, whose addresses the services get. Then create their token."""
+    """Create the token of a stack, when Consul has the servers and the CA that its services get."""
+    if cluster not in (ready := ctx.shared(_ReadyConsuls)):
+        _await_servers(ctx, cluster)
+        await_authority(ctx, cluster, stack)
+        ready.add(cluster)
+    grant_access(ctx, cluster, stack=stack)
+
+
+def _await_servers(ctx: Context, cluster: str) -> None:
     managers, servers = any_manager(ctx, cluster), ctx.fleet.clusters[cluster].consul_servers
 
     def probe() -> bool | Pending:
@@ -27,4 +39,3 @@ def prepare_consul(ctx: Context, cluster: str, *, stack: str) -> None:
         next_step="run `pulumi up` again, which continues",
         passing=PASSING_ERRORS,
     )
-    grant_access(ctx, cluster, stack=stack)

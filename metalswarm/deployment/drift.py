@@ -36,6 +36,12 @@ UNLISTED_TASK = " with a task outside the DNS"
 VERSION_LABEL = "metalswarm.version"
 """Label with a digest of what a service's tasks get from the files. Its arrival is no change of the service."""
 
+_REPAIRS = {
+    FAILED_UPDATE: "is deployed again, because Swarm has paused or rolled back its last update",
+    CLOSED_PORT: "restarts, because a node does not forward its published ports",
+    UNLISTED_TASK: "restarts in whole or in part, because a task is missing from Swarm's DNS",
+}
+
 
 def digest_services(services: Sequence[Mapping[str, Any]], stacks: Collection[str], seed: bytes) -> dict[str, str]:
     """Return a digest of the settings of each service by its name.
@@ -86,20 +92,13 @@ def describe_drift(deployed: Mapping[str, str], seen: Mapping[str, str]) -> Iter
     :param deployed: digests after the last update.
     :param seen: digests at the last refresh.
     """
-    failed = sorted(name for name, digest in deployed.items() if seen.get(name) == digest + FAILED_UPDATE)
-    for name in failed:
-        text = f"service {name} is deployed again, because Swarm has paused or rolled back its last update"
-        yield Line(text, may=named([name], Verb.UPDATE_SERVICE, Verb.OUTAGE))
-    closed = sorted(name for name, digest in deployed.items() if seen.get(name) == digest + CLOSED_PORT)
-    for name in closed:
-        text = f"service {name} restarts, because a node does not forward its published ports"
-        yield Line(text, may=named([name], Verb.UPDATE_SERVICE, Verb.OUTAGE))
-    unlisted = sorted(name for name, digest in deployed.items() if seen.get(name) == digest + UNLISTED_TASK)
-    for name in unlisted:
-        text = f"service {name} restarts in whole or in part, because a task is missing from Swarm's DNS"
-        yield Line(text, may=named([name], Verb.UPDATE_SERVICE, Verb.OUTAGE))
     differing = {name for name, digest in deployed.items() if seen.get(name, digest) != digest}
-    changed = sorted(differing - {*failed, *closed, *unlisted})
+    for mark, repair in _REPAIRS.items():
+        marked = {name for name in differing if seen[name] == deployed[name] + mark}
+        differing -= marked
+        for name in sorted(marked):
+            yield Line(f"service {name} {repair}", may=named([name], Verb.UPDATE_SERVICE, Verb.OUTAGE))
+    changed = sorted(differing)
     removed = sorted(deployed.keys() - seen.keys())
     for names, what, verb in ((removed, "removed", Verb.CREATE_SERVICE), (changed, "changed", Verb.UPDATE_SERVICE)):
         if names:

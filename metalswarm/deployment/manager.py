@@ -17,12 +17,13 @@ from metalswarm.deployment.plan import (
 from metalswarm.deployment.verify import await_rollbacks
 from metalswarm.docker.api import PASSING_ERRORS, DockerApi, EngineRefused, EngineSilent
 from metalswarm.errors import HostError
+from metalswarm.host.connection import connect
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.supervision.services import Managers
 from metalswarm.swarm.tasks.service_state import is_job
 from metalswarm.wait import Pending, wait_until
 
-__all__ = ["deploy_stack", "forget_hand_image", "newest_manager", "services_named", "update_service"]
+__all__ = ["deploy_stack", "forget_hand_image", "newest_manager", "roll_back", "services_named", "update_service"]
 
 _CONNECT_SECONDS = 8.0
 # Answers of managers that elect a leader, or that change the same service at the same time.
@@ -53,8 +54,7 @@ def newest_manager(ctx: Context, cluster: str, managers: Managers) -> _Manager:
         if facts is None or facts.hold:
             continue
         try:
-            deadline = ctx.run.deadline(_CONNECT_SECONDS).look(_CONNECT_SECONDS)
-            return _Manager(host, version, ctx.ssh.connect(ctx.access(host), deadline=deadline))
+            return _Manager(host, version, connect(ctx, host, _CONNECT_SECONDS, is_quiet=True))
         except HostError as error:
             failures.append(f"{host}: {error.seen or error.what}")
     raise EngineSilent(f"no manager of {cluster} answers by SSH", seen="; ".join(failures))
@@ -110,6 +110,28 @@ def update_service(ctx: Context, managers: Managers, service: str, edit: Callabl
         next_step="run `pulumi up` again, which continues",
         passing=PASSING_ERRORS,
     )
+
+
+def roll_back(ctx: Context, managers: Managers, service: str) -> None:
+    """Let Swarm return a service to its version before the last deployment, and wait for that."""
+
+    def probe() -> bool | Pending:
+        with managers() as api:
+            entry = api.service(service)
+            if entry is None or "PreviousSpec" not in entry:  # Swarm forgets it when a rollback begins
+                return True
+            query = {"version": str(entry["Version"]["Index"]), "rollback": "previous"}
+            answer = api.request("POST", f"/services/{id_of(entry)}/update", params=query, json=entry["Spec"])
+        return Pending(answer.text.strip()) if answer.is_error else True
+
+    wait_until(
+        f"a manager accepts the rollback of service {service}",
+        probe,
+        deadline=ctx.run.deadline(ctx.fleet.deadlines.swarm),
+        next_step="revert the edit, and run `pulumi up`",
+        passing=PASSING_ERRORS,
+    )
+    await_rollbacks(ctx, managers, [service])
 
 
 def forget_hand_image(ctx: Context, managers: Managers, entry: Entry, wanted: str) -> None:

@@ -20,10 +20,10 @@ from metalswarm.swarm.health.state import Health
 from metalswarm.swarm.health.tasks import TaskHealth
 from metalswarm.swarm.redundancy.count import MAY_WORK, Redundancy
 from metalswarm.swarm.redundancy.guard import changing_hosts, restart_unlisted
-from metalswarm.swarm.redundancy.observe import read_redundancy
+from metalswarm.swarm.redundancy.observe import count_replicas
 from metalswarm.swarm.supervision.arrivals import arriving_hosts
 from metalswarm.swarm.supervision.services import Managers
-from metalswarm.swarm.tasks.listing import read_candidates
+from metalswarm.swarm.tasks.listing import read_candidates, task_of
 from metalswarm.swarm.tasks.placement import NodeCandidate, fits
 from metalswarm.wait import Pending, wait_until
 
@@ -81,9 +81,9 @@ class ReleaseGuard:
             return []
         with self._managers() as api:
             entries = {name_of(entry): entry for entry in services_named(api, self._minimums)}
-            counts = read_redundancy(self._ctx, api, map(self._with_minimum, entries.values()))
             tasks = api.service_tasks([*map(id_of, entries.values())])
             nodes = read_candidates(api)
+        counts = count_replicas(self._ctx, map(self._with_minimum, entries.values()), [*map(task_of, tasks)], nodes)
         return [count for count in counts if self._falls_short(count, entries[count.service.name], tasks, nodes)]
 
     def _falls_short(

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from metalswarm.context import Context
-from metalswarm.deployment.manager import update_service
+from metalswarm.deployment.manager import roll_back, update_service
 from metalswarm.deployment.objects import Entry, id_of, name_of
-from metalswarm.deployment.verify import roll_back
 from metalswarm.swarm.supervision.services import Managers, await_services
 
 

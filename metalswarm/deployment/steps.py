@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field, replace
-from functools import partial
+from functools import cache, partial
 
 from metalswarm.compose.services.stages import Stage
 from metalswarm.compose.syntax.names import HTTPS
@@ -25,7 +25,6 @@ from metalswarm.deployment.plan import StackPlan, external_objects
 from metalswarm.deployment.prefetch import images_before_deployment
 from metalswarm.deployment.record import Scope
 from metalswarm.deployment.release import Release
-from metalswarm.deployment.stopped import KNOWN_TO_FAIL
 from metalswarm.deployment.threads import side_by_side
 from metalswarm.deployment.turn import Turn
 from metalswarm.deployment.verify import REMOVED, await_rollbacks, await_running_job, failed_updates, wrong_versions
@@ -35,7 +34,7 @@ from metalswarm.swarm.health.tasks import TaskHealth
 from metalswarm.swarm.record import open_record
 from metalswarm.swarm.supervision.scheduled import await_runs_of, holding_runs
 from metalswarm.swarm.supervision.services import Company, Managers, any_manager, await_services
-from metalswarm.swarm.tasks.service_state import Phase, ServiceState, is_job
+from metalswarm.swarm.tasks.service_state import KNOWN_TO_FAIL, Phase, ServiceState, is_job
 from metalswarm.wait import Pending, wait_until
 
 __all__ = ["Step", "Steps"]
@@ -170,6 +169,7 @@ class _StackSteps:
         self._ctx = steps.ctx.with_run(replace(steps.ctx.run, progress=self._tell))
         self._managers = any_manager(self._ctx, steps.cluster)
         self._gate = steps.gate(self._ctx)
+        self._resolve_rule = cache(self._read_resolve_rule)
         self._bound: Bound | None = None
         self._unchanged: set[str] = set()
         self._last_stage = release.stages[-1].services
@@ -253,14 +253,9 @@ class _StackSteps:
         """Deploy the next stage, and wait for the jobs or services that the stage after it needs."""
         release = self._release
         self._await_stacks(self._awaited_stack)
-        self._guard_paused_updates()
-        self._guard_failed_versions()
-        if not release.has_failed:
-            self._admit(release.stages[0])
-        if release.has_failed:
+        if not self._passes_guards():
             return
         stage = release.stages[0]
-        self._guard_of(stage).await_catch_up()
         scheduled = [entry for entry in self._steps.before if name_of(entry) in stage.services]
         # The stage takes another turn if a run has begun meanwhile, or if it had to remove services first.
         while release.stages and release.stages[0] is stage:
@@ -270,6 +265,18 @@ class _StackSteps:
             finish_removals(self._ctx, self._cluster, self._managers, removed)
         if release.continues:
             self._await(stage.awaited, self._unchanged)
+
+    def _passes_guards(self) -> bool:
+        """Return True when the next stage may be deployed. A guard may put some of its services off to a later one."""
+        release = self._release
+        self._guard_paused_updates()
+        self._guard_failed_versions()
+        if not release.has_failed:
+            self._admit(release.stages[0])
+        if release.has_failed:
+            return False
+        self._guard_of(release.stages[0]).await_catch_up()
+        return True
 
     def _guard_of(self, stage: Stage) -> ReleaseGuard:
         return ReleaseGuard(
@@ -320,7 +327,7 @@ class _StackSteps:
     def _note_bindings(self, bound: Bound) -> None:
         self._bound = bound
 
-    def _resolve_rule(self) -> str:
+    def _read_resolve_rule(self) -> str:
         with open_record(self._ctx, self._cluster) as record:
             return resolve_rule(self._release.stack, record.images())
 

@@ -4,18 +4,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Mapping
-from typing import TYPE_CHECKING
 
 from metalswarm.actions import Line
-from metalswarm.swarm.tasks.time_limit import TIME_LIMIT
-
-if TYPE_CHECKING:
-    from metalswarm.swarm.tasks.service_state import ServiceState
+from metalswarm.swarm.tasks.service_state import KNOWN_TO_FAIL, TIME_LIMIT, ServiceState
 
 RETRY = "METALSWARM_RETRY"
 """Variable with the Docker stacks whose failed releases the user wants to repeat, separated by commas."""
-
-KNOWN_TO_FAIL = "this version has failed before"
 
 # The container has run, or its image lacks its command or user. Other errors, as of a registry, a port or a node, say
 # nothing about the version.

@@ -14,7 +14,10 @@ from metalswarm.deployment.images import image_of, is_image
 from metalswarm.deployment.objects import Entry, id_of, name_of, update_status
 from metalswarm.docker.api import PASSING_ERRORS, DockerApi
 from metalswarm.errors import Late
-from metalswarm.swarm.supervision.services import Managers, group_tasks, own_update_seconds
+from metalswarm.swarm.supervision.durations import (
+    own_update_seconds,
+)
+from metalswarm.swarm.supervision.services import Managers, group_tasks
 from metalswarm.swarm.supervision.steady import read_clock
 from metalswarm.swarm.tasks.listing import read_candidates
 from metalswarm.swarm.tasks.service_state import STOPPED, Phase, ServiceState, examine_service
@@ -25,7 +28,6 @@ __all__ = [
     "await_rollbacks",
     "await_running_job",
     "failed_updates",
-    "roll_back",
     "running_images",
     "wrong_versions",
 ]
@@ -119,28 +121,6 @@ def await_rollbacks(ctx: Context, managers: Managers, services: Collection[str])
             fail=Late.of,
             passing=PASSING_ERRORS,
         )
-
-
-def roll_back(ctx: Context, managers: Managers, service: str) -> None:
-    """Let Swarm return a service to its version before the last deployment, and wait for that."""
-
-    def probe() -> bool | Pending:
-        with managers() as api:
-            entry = api.service(service)
-            if entry is None or "PreviousSpec" not in entry:  # Swarm forgets it when a rollback begins
-                return True
-            query = {"version": str(entry["Version"]["Index"]), "rollback": "previous"}
-            answer = api.request("POST", f"/services/{id_of(entry)}/update", params=query, json=entry["Spec"])
-        return Pending(answer.text.strip()) if answer.is_error else True
-
-    wait_until(
-        f"a manager accepts the rollback of service {service}",
-        probe,
-        deadline=ctx.run.deadline(ctx.fleet.deadlines.swarm),
-        next_step="revert the edit, and run `pulumi up`",
-        passing=PASSING_ERRORS,
-    )
-    await_rollbacks(ctx, managers, [service])
 
 
 def await_running_job(ctx: Context, managers: Managers, job: Entry) -> None:

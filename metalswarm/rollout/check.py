@@ -121,7 +121,7 @@ def await_tasks(
         own = next((one for one in nodes if one.id == node), None)
         if own is None:
             return Pending("the managers do not list its node")
-        tasks = errors.explain(health.judge_each(manager, group_tasks(manager, list(entries))), nodes)
+        tasks = errors.explain(health.supervise_each(manager, group_tasks(manager, list(entries))), nodes)
         found = [find_missing(entry, tasks.get(id_, ()), own, ended=ended) for id_, entry in entries.items()]
         if any(found):
             missing = [one for one in found if one]

@@ -12,10 +12,9 @@ from metalswarm.errors import ClusterError
 from metalswarm.rollout.health import NodeHealth
 from metalswarm.rollout.unchecked import end_trial, sync_marks
 from metalswarm.settings.access import Access
-from metalswarm.settings.spec import OnStuck
 from metalswarm.swarm.membership.nodes import set_availability
 from metalswarm.swarm.state import View
-from metalswarm.swarm.tasks.placement import stuck_policy
+from metalswarm.swarm.tasks.placement import is_forced
 from metalswarm.wait import Pending, wait_until
 
 # Time for a busy engine to answer.
@@ -79,7 +78,7 @@ class RolledNode:
         )
 
     def is_forced(self) -> bool:
-        return stuck_policy(self.ctx.fleet.facts(self.host), self.health.cluster, OnStuck.WAIT) is OnStuck.FORCE
+        return is_forced(self.ctx.fleet, self.host, self.health.cluster)
 
     def ask_manager(self, what: str, act: Callable[[DockerApi, View], None]) -> None:
         """Run a call on a manager. If the manager stops answering, try the next one."""

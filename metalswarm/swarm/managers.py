@@ -10,6 +10,7 @@ from metalswarm.advice import quorum_lost
 from metalswarm.context import Context
 from metalswarm.docker.api import NOT_INSTALLED, DockerApi, EngineSilent
 from metalswarm.errors import Cancelled, ClusterError, HostError, HostFault, MetalError
+from metalswarm.host.connection import connect
 from metalswarm.settings.access import Access
 from metalswarm.settings.spec import HostFacts
 from metalswarm.ssh.host_key import same_key
@@ -124,8 +125,7 @@ class ReachableManagers:
         """Yield the swarm state of each host's own engine. Skip hosts that do not answer."""
         for name in hosts:
             try:
-                deadline = self._ctx.run.deadline(_CONNECT_SECONDS).look(_CONNECT_SECONDS)
-                ssh = self._ctx.ssh.connect(self._ctx.access(name), deadline=deadline)
+                ssh = connect(self._ctx, name, _CONNECT_SECONDS, is_quiet=True)
                 with DockerApi(ssh, timeout=_CALL_SECONDS) as api:
                     local = observe_local(ssh, api)
             except Cancelled:

@@ -322,14 +322,15 @@ def _read_services(
     seen = read_swarm(api, fleet, cluster.id)
     tasks = TaskErrors(ctx).explain(group_tasks(api, [str(entry["ID"]) for entry in seen.entries]), seen.nodes)
     every = [task for own in tasks.values() for task in own]
-    ailing = find_ailing(ctx, api, every)
+    counts = count_replicas(ctx, seen.entries, every, seen.nodes)
+    ailing = find_ailing(ctx, api, every)  # skips the tasks that the count has seen working
     return replace(
         seen,
         tasks={service: as_starting(own, ailing) for service, own in tasks.items()},
         digests=digest_services(seen.entries, stacks, ctx.credentials.seed()),
         unsupplied=find_missing(ctx, cluster.id, api),
         closed_ports=port_problems(ctx, cluster.id, api, seen.entries),
-        redundancy={count.service.name: count for count in count_replicas(ctx, seen.entries, every, seen.nodes)},
+        redundancy={count.service.name: count for count in counts},
         unlisted=describe_unlisted(ailing),
     )
 

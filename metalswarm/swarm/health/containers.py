@@ -25,6 +25,10 @@ from metalswarm.swarm.health.state import (
 _TIMEOUT_SECONDS = 10.0
 
 
+class WorkingTasks(set[str]):
+    """The IDs of the tasks that this run has seen working. Swarm itself ends such a task when it turns unhealthy."""
+
+
 def read_health(ctx: Context, hosts: Mapping[str, str], *, is_strict: bool = False) -> dict[str, Health]:
     """Return the health of running tasks by ID. It is unknown on a host that is on hold or does not answer.
 
@@ -42,7 +46,9 @@ def read_health(ctx: Context, hosts: Mapping[str, str], *, is_strict: bool = Fal
             return {}
 
     answers = in_parallel(ask, reachable_hosts(ctx, sorted({*hosts.values()})))
-    return {task: answers.get(host, {}).get(task, Health.UNKNOWN) for task, host in hosts.items()}
+    health = {task: answers.get(host, {}).get(task, Health.UNKNOWN) for task, host in hosts.items()}
+    ctx.shared(WorkingTasks).update(task for task in health if health[task] is Health.HEALTHY)
+    return health
 
 
 def _read(api: DockerApi, tasks: Collection[str], *, is_strict: bool) -> dict[str, Health]:
@@ -59,18 +65,18 @@ def _read(api: DockerApi, tasks: Collection[str], *, is_strict: bool) -> dict[st
                 return Health.UNLISTED
         health = health_of(container)
         if is_strict and health is Health.HEALTHY:
-            answer = api.request("GET", f"/containers/{container['Id']}/json")
-            return (
-                Health.UNKNOWN
-                if answer.is_error
-                else Health.FAILING
-                if has_failed_last_check(answer.json())
-                else health
-            )
+            return _read_last_check(api, container["Id"])
         return health
 
     containers = {task_in(container): container for container in api.containers()}
     return {task: judge(containers[task]) if task in containers else Health.MISSING for task in tasks}
+
+
+def _read_last_check(api: DockerApi, container: str) -> Health:
+    answer = api.request("GET", f"/containers/{container}/json")
+    if answer.is_error:
+        return Health.UNKNOWN
+    return Health.FAILING if has_failed_last_check(answer.json()) else Health.HEALTHY
 
 
 def find_container(api: DockerApi, task: str) -> str:

@@ -6,6 +6,9 @@ from collections.abc import Mapping
 from enum import StrEnum
 from typing import Any
 
+from metalswarm.compose.services.min_replicas import minimum_in
+from metalswarm.swarm.tasks.restarts import is_endless
+
 _Entry = Mapping[str, Any]
 
 TASK_LABEL = "com.docker.swarm.task.id"
@@ -53,3 +56,14 @@ def lacks_endpoint(network: _Entry, endpoint: str) -> bool:
     """Return True if an overlay network, as its verbose inspection shows it, sends no traffic to an endpoint."""
     tasks = (task for service in (network.get("Services") or {}).values() for task in service.get("Tasks") or ())
     return network.get("Driver") == "overlay" and not any(task["EndpointID"] == endpoint for task in tasks)
+
+
+def restart_obstacle(service: _Entry) -> str:
+    """Return the step without which a task of a listed service cannot restart safely; empty if there is none."""
+    name, update = service["Spec"]["Name"], service.get("UpdateStatus") or {}
+    if update.get("State") in ("paused", "rollback_paused"):  # its successor would have the failed version
+        return f"correct or revert the failed release of {name}"
+    # Only an update of all tasks would replace it, and that ignores the minimum.
+    if minimum_in(service["Spec"].get("Labels") or {}) and not is_endless(service):
+        return f"remove `restart_policy` of {name}"
+    return ""

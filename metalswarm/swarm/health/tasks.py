@@ -9,12 +9,11 @@ from typing import Any
 
 from metalswarm.advice import UP, Problem
 from metalswarm.cluster.scheduled_job import schedule_of
-from metalswarm.compose.services.min_replicas import minimum_in
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import Cancelled, MetalError
-from metalswarm.swarm.health.containers import find_container, open_engine, read_health
-from metalswarm.swarm.health.state import Health
+from metalswarm.swarm.health.containers import WorkingTasks, find_container, open_engine, read_health
+from metalswarm.swarm.health.state import Health, restart_obstacle
 from metalswarm.swarm.tasks.forced_update import replace_tasks
 from metalswarm.swarm.tasks.listing import read_candidates, read_tasks
 from metalswarm.swarm.tasks.placement import NodeCandidate, Task, place_of
@@ -52,13 +51,7 @@ class Ailing:
 
     @property
     def obstacle(self) -> str:
-        """The step without which this task cannot restart safely; empty if there is none."""
-        if self.update_state in ("paused", "rollback_paused"):  # its successor would have the failed version
-            return f"correct or revert the failed release of {self.name}"
-        # Only an update of all tasks would replace it, and that ignores the minimum.
-        if minimum_in(self.service["Spec"].get("Labels") or {}) and not is_endless(self.service):
-            return f"remove `restart_policy` of {self.name}"
-        return ""
+        return restart_obstacle(self.service)
 
     @property
     def cure(self) -> str:
@@ -68,10 +61,6 @@ class Ailing:
         return f"its task on {self.host} {self.health}"
 
 
-class _Working(set[str]):
-    """The IDs of the tasks that this run has seen working. Swarm itself ends such a task when it turns unhealthy."""
-
-
 def find_ailing(
     ctx: Context, manager: DockerApi, tasks: Iterable[Task], silent: set[str] | None = None
 ) -> list[Ailing]:
@@ -79,14 +68,13 @@ def find_ailing(
 
     :param silent: hosts that are not asked. Those that do not answer now are added.
     """
-    working, silent = ctx.shared(_Working), set() if silent is None else silent
+    working, silent = ctx.shared(WorkingTasks), set() if silent is None else silent
     unseen = [task for task in tasks if _is_meant_to_run(task) and task.id not in working]
     if not unseen:
         return []
     hosts = {node.id: node.host for node in read_candidates(manager) if _may_answer(node, silent)}
     asked = {task.id: hosts[task.node] for task in unseen if task.node in hosts}
     answers = read_health(ctx, asked)
-    working.update(task for task, health in answers.items() if health is Health.HEALTHY)
     silent.update(asked[task] for task, health in answers.items() if health is Health.UNKNOWN)
     suspects = [task for task in unseen if answers.get(task.id) in (Health.STARTING, Health.UNLISTED)]
     services = _read_serving(manager, suspects)
@@ -149,22 +137,31 @@ class TaskHealth:
     _restarts: Counter[object] = field(default_factory=Counter)
     _silent: set[str] = field(default_factory=set)
 
-    def judge(self, manager: DockerApi, tasks: Sequence[Task]) -> list[Task]:
-        """Return the tasks, with the state `starting` for those that do not work yet."""
+    def look(self, manager: DockerApi, tasks: Sequence[Task]) -> list[Ailing]:
+        """Return the tasks that do not work yet. Only warn of a task that needs a restart and must not get one."""
         waiting = []
         for ailing in find_ailing(self.ctx, manager, tasks, self._silent):
             if ailing.health is Health.UNLISTED and (ailing.name in self.spared or ailing.obstacle):
                 self._report(ailing)
-                continue
-            waiting.append(ailing)
+            else:
+                waiting.append(ailing)
+        return waiting
+
+    def restart_unlisted(self, manager: DockerApi, waiting: Iterable[Ailing]) -> None:
+        for ailing in waiting:
             if ailing.health is Health.UNLISTED:
                 self._restart(manager, ailing)
+
+    def supervise(self, manager: DockerApi, tasks: Sequence[Task]) -> list[Task]:
+        """Restart the tasks outside the DNS. Return all tasks, with the state `starting` if they do not work yet."""
+        waiting = self.look(manager, tasks)
+        self.restart_unlisted(manager, waiting)
         return as_starting(tasks, waiting)
 
-    def judge_each(self, manager: DockerApi, tasks: Mapping[str, Sequence[Task]]) -> dict[str, list[Task]]:
+    def supervise_each(self, manager: DockerApi, tasks: Mapping[str, Sequence[Task]]) -> dict[str, list[Task]]:
         """Do the same for tasks by the ID of their service."""
         judged: dict[str, list[Task]] = {service: [] for service in tasks}
-        for task in self.judge(manager, [task for own in tasks.values() for task in own]):
+        for task in self.supervise(manager, [task for own in tasks.values() for task in own]):
             judged[task.service].append(task)
         return judged
 

@@ -22,7 +22,7 @@ from metalswarm.swarm.image_supply.images import PARALLEL_TRANSFERS, copy_from, 
 from metalswarm.swarm.supervision.advice import pull_advice
 from metalswarm.swarm.supervision.steady import read_steady
 from metalswarm.swarm.tasks.listing import read_candidates, read_tasks, service_of, task_of
-from metalswarm.swarm.tasks.placement import NodeCandidate, Task, fits, has_exited, stuck_policy
+from metalswarm.swarm.tasks.placement import NodeCandidate, Task, fits, has_exited, is_forced
 from metalswarm.swarm.tasks.returning import is_global
 from metalswarm.swarm.tasks.service_state import changed_at, spared_tasks
 
@@ -84,7 +84,7 @@ def images_before_drain(
             supply.to(likely_nodes(entry, others, tasks, node))
             supply.refuse_held(manager, nodes)
         except ImageMissing as error:
-            if stuck_policy(ctx.fleet.facts(host), cluster, on_stuck) is OnStuck.FORCE:
+            if is_forced(ctx.fleet, host, cluster, on_stuck):
                 ctx.run.progress(f"{host}: warning: continuing (on_stuck: force), although {error.brief}")
                 continue
             error.what = f"{'not drained' if labels is None else 'labels not changed'}: {error.what}"

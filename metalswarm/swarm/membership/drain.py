@@ -156,7 +156,7 @@ def _tasks(manager: DockerApi, node: str, steady: Collection[str] | None, health
     services = read_services(manager)
     left = left_on(own, node, {service.id: service.name for service in services})
     ids = {task.service for task in own} & {one.id for one in services if steady is None or one.id in steady}
-    moved = not_elsewhere(health.judge(manager, read_tasks(manager, ids)), services, read_candidates(manager), node)
+    moved = not_elsewhere(health.supervise(manager, read_tasks(manager, ids)), services, read_candidates(manager), node)
     return [*left, *moved]
 
 
@@ -473,7 +473,7 @@ def _lacks(manager: DockerApi, service: str, health: TaskHealth | None = None, *
     wanted = int(replicated.get("Replicas", 1))
     tasks = manager.running_tasks(service)
     listed = [task_of(task) for task in tasks if _runs(task)]
-    working = sum(task.state == "running" for task in (health.judge(manager, listed) if health else listed))
+    working = sum(task.state == "running" for task in (health.supervise(manager, listed) if health else listed))
     if working + sum(tolerated and _is_homeless(task) for task in tasks) >= wanted:
         return None
     name, error = str(found["Spec"]["Name"]), _cause(manager, service)

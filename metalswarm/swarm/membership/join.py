@@ -20,7 +20,6 @@ from metalswarm.docker.data import refuse_lost_membership
 from metalswarm.errors import ClusterError, PlanRefused
 from metalswarm.locks import cluster_lock, timeout
 from metalswarm.settings.access import with_port
-from metalswarm.settings.spec import OnStuck
 from metalswarm.swarm.addresses import advertise_address, observe_move
 from metalswarm.swarm.image_supply.images import copy_recorded
 from metalswarm.swarm.image_supply.prefetch import images_before_drain
@@ -50,7 +49,7 @@ from metalswarm.swarm.redundancy.guard import ReplicaGuard
 from metalswarm.swarm.spec import NodeResult, NodeSpec, SwarmRecord, merged_labels
 from metalswarm.swarm.state import Local, Node, OwnEngine, View, observe_view, read_node
 from metalswarm.swarm.supervision.steady import read_steady_globals
-from metalswarm.swarm.tasks.placement import stuck_policy
+from metalswarm.swarm.tasks.placement import is_forced
 from metalswarm.wait import Deadline, Pending, wait_until
 
 __all__ = ["change_role", "ensure_node"]
@@ -402,7 +401,7 @@ class _Member:
 
     @property
     def _is_forced(self) -> bool:
-        return stuck_policy(self.ctx.fleet.facts(self.host), self.spec.cluster, self.spec.on_stuck) is OnStuck.FORCE
+        return is_forced(self.ctx.fleet, self.host, self.spec.cluster, self.spec.on_stuck)
 
     def _passes_consul_check(self) -> bool:
         """Wait for the agent's next check of the swarm port, because its last one may be older than the join."""

@@ -18,7 +18,6 @@ from metalswarm.errors import Cancelled, ClusterError, MetalError, PlanRefused
 from metalswarm.host.service import observe_unit
 from metalswarm.locks import cluster_lock, timeout
 from metalswarm.machine.fencing import connect_or_fence
-from metalswarm.settings.spec import OnStuck
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.image_supply.prefetch import images_before_drain
 from metalswarm.swarm.managers import ReachableManagers
@@ -32,7 +31,7 @@ from metalswarm.swarm.spec import WITNESS_FILE, NodeSpec, SwarmRecord
 from metalswarm.swarm.state import Local, Node, View, observe_local, observe_view
 from metalswarm.swarm.supervision.scheduled import await_runs_on
 from metalswarm.swarm.supervision.services import end_all
-from metalswarm.swarm.tasks.placement import stuck_policy
+from metalswarm.swarm.tasks.placement import is_forced
 from metalswarm.wait import Deadline, Pending, wait_until
 
 __all__ = ["ensure_removed", "remove_node"]
@@ -314,7 +313,7 @@ class _Leaver:
         if not self.engine:  # its tasks have stopped already
             return
         images_before_drain(ctx, spec.cluster, manager, node, host=self.host, on_stuck=spec.on_stuck)
-        if stuck_policy(ctx.fleet.facts(self.host), spec.cluster, spec.on_stuck) is not OnStuck.FORCE:
+        if not is_forced(ctx.fleet, self.host, spec.cluster, spec.on_stuck):
             ReplicaGuard(ctx, manager, self.host).await_catch_up()
 
     def _await_worker(self, api: DockerApi | None, *, deadline: Deadline) -> None:

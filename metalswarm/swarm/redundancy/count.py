@@ -24,12 +24,14 @@ class Redundancy:
 
     :ivar replicas: by host, including the hosts that should have a replica.
     :ivar is_updating: Swarm is replacing its tasks, and may stop one at any moment.
+    :ivar can_restart: a replica that is missing from the DNS can be restarted safely.
     """
 
     service: Service
     minimum: int
     replicas: Mapping[str, Health]
     is_updating: bool = False
+    can_restart: bool = True
 
     def hosts(self, *states: Health, without: str = "") -> frozenset[str]:
         return frozenset(host for host, health in self.replicas.items() if health in states and host != without)
@@ -49,8 +51,7 @@ class Redundancy:
     @property
     def under_way(self) -> frozenset[str]:
         """The hosts whose replica is starting, or is about to be restarted because it is missing from the DNS."""
-        is_curable = self.service.is_endless and not self.service.updating
-        return self.hosts(Health.STARTING, *([Health.UNLISTED] if is_curable else []))
+        return self.hosts(Health.STARTING, *([Health.UNLISTED] if self.can_restart else []))
 
     def is_catching_up(self, changing: Collection[str] = ()) -> bool:
         """Return True if more replicas may become healthy without anybody's help.

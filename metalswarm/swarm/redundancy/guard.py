@@ -102,7 +102,7 @@ class ReplicaGuard:
 def restart_unlisted(health: TaskHealth, manager: DockerApi, counts: Iterable[Redundancy]) -> None:
     """Restart the replicas that are missing from Swarm's DNS, which never become healthy by themselves."""
     if services := [count.service.id for count in counts if count.hosts(Health.UNLISTED)]:
-        health.judge(manager, read_tasks(manager, services))
+        health.restart_unlisted(manager, health.look(manager, read_tasks(manager, services)))
 
 
 def changing_hosts(ctx: Context) -> set[str]:

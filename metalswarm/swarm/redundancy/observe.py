@@ -9,6 +9,7 @@ from metalswarm.compose.services.min_replicas import minimum_in
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.swarm.health.containers import read_health
+from metalswarm.swarm.health.state import restart_obstacle
 from metalswarm.swarm.redundancy.count import Redundancy, live_tasks, replicas_by_host
 from metalswarm.swarm.tasks.listing import read_candidates, read_tasks, service_of
 from metalswarm.swarm.tasks.placement import NodeCandidate, Task
@@ -21,12 +22,9 @@ def minimum_of(entry: _Entry) -> int:
     return minimum_in(entry["Spec"].get("Labels") or {})
 
 
-def read_redundancy(ctx: Context, manager: DockerApi, services: Iterable[_Entry] | None = None) -> list[Redundancy]:
-    """Count the replicas of the services that have a minimum.
-
-    :param services: as the API lists them; default: all.
-    """
-    entries = [*filter(minimum_of, manager.services() if services is None else services)]
+def read_redundancy(ctx: Context, manager: DockerApi) -> list[Redundancy]:
+    """Count the replicas of the services that have a minimum."""
+    entries = [*filter(minimum_of, manager.services())]
     if not entries:
         return []
     return count_replicas(
@@ -47,6 +45,7 @@ def count_replicas(
             minimum_of(entry),
             replicas_by_host(service, tasks, nodes, containers),
             is_updating=(entry.get("UpdateStatus") or {}).get("State") in ("updating", "rollback_started"),
+            can_restart=not restart_obstacle(entry),
         )
         for service, entry in sorted(services, key=lambda pair: pair[0].name)
     ]

@@ -19,6 +19,7 @@ from metalswarm.swarm.redundancy.count import Redundancy
 from metalswarm.swarm.spec import NAMESPACE
 from metalswarm.swarm.tasks.listing import read_candidates, service_of
 from metalswarm.swarm.tasks.placement import NodeCandidate, Service, Task, fits
+from metalswarm.swarm.tasks.service_state import KNOWN_TO_FAIL, TIME_LIMIT
 
 __all__ = [
     "STAYS_CLOSED",
@@ -162,8 +163,8 @@ class _Case:
             # The last output of a container is part of these errors. So they come first.
             (r"unhealthy container", lambda _: self._edit("correct `healthcheck`, or what it checks,") + self._logs),
             (r"non-zero exit \(137\)", lambda _: self._edit("raise `resources.limits.memory`") + self._logs),
-            (r"stopped at its time limit", lambda _: self._edit("correct the job, or raise `metalswarm.timeout`,")),
-            (r"non-zero exit|has failed before", self._crash),
+            (TIME_LIMIT, lambda _: self._edit("correct the job, or raise `metalswarm.timeout`,")),
+            (f"non-zero exit|{KNOWN_TO_FAIL}", self._crash),
             (r"^(manually requested )?rollback( completed)?$", self._rolled_back),
             (r"No such image: ([^\s()]+)(?: \((.*)\))?", self._image),
             (r"port already in use", self._port),

@@ -13,7 +13,10 @@ from metalswarm.docker.api import PASSING_ERRORS, DockerApi, EngineRefused
 from metalswarm.errors import ClusterError
 from metalswarm.locks import cluster_lock
 from metalswarm.swarm.managers import ReachableManagers
-from metalswarm.swarm.supervision.services import diagnose, own_update_seconds
+from metalswarm.swarm.supervision.durations import (
+    own_update_seconds,
+)
+from metalswarm.swarm.supervision.services import diagnose
 from metalswarm.swarm.tasks.forced_update import replace_tasks
 from metalswarm.swarm.tasks.listing import read_candidates, read_services, read_tasks
 from metalswarm.swarm.tasks.placement import LABEL, Service, gaining

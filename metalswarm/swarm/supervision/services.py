@@ -21,13 +21,20 @@ from metalswarm.swarm.spec import DRAINED_LABEL
 from metalswarm.swarm.supervision.activity import HEALTH_CHECK, Activity
 from metalswarm.swarm.supervision.advice import advise, read_swarm
 from metalswarm.swarm.supervision.arrivals import joining_hosts
+from metalswarm.swarm.supervision.durations import (
+    job_seconds,
+    own_update_seconds,
+    seconds_until_rollback,
+    watch_seconds,
+)
 from metalswarm.swarm.tasks.forced_update import replace_tasks
 from metalswarm.swarm.tasks.jobs import stop_job
 from metalswarm.swarm.tasks.listing import read_candidates, read_services, service_of, task_of
-from metalswarm.swarm.tasks.placement import MONITOR_SECONDS, NodeCandidate, Task, fits, has_exited, update_seconds
+from metalswarm.swarm.tasks.placement import NodeCandidate, Task, fits, has_exited
 from metalswarm.swarm.tasks.returning import is_global
 from metalswarm.swarm.tasks.service_state import (
     ATTEMPTS,
+    TIME_LIMIT,
     Phase,
     ServiceState,
     changed_at,
@@ -37,7 +44,6 @@ from metalswarm.swarm.tasks.service_state import (
     most_attempts,
 )
 from metalswarm.swarm.tasks.task_errors import TaskErrors
-from metalswarm.swarm.tasks.time_limit import TIME_LIMIT
 from metalswarm.wait import Pending, wait_until
 
 __all__ = [
@@ -49,14 +55,11 @@ __all__ = [
     "diagnose",
     "end_all",
     "group_tasks",
-    "job_seconds",
-    "own_update_seconds",
 ]
 
 Managers = Callable[[], AbstractContextManager[DockerApi]]
 """Opens the API of a manager that answers."""
 
-_NANO = 1e9
 # Seconds after which a task without a node is placed again, and after which the wait for a node ends.
 _REPLACE_SECONDS, _HOMELESS_SECONDS = 8.0, 25.0
 # Time in which Swarm begins an update.
@@ -66,8 +69,6 @@ _ALIVE = ("starting", "running")
 _ENDED = {"complete", "failed", "rejected", "shutdown", "orphaned"}
 # Time in which Swarm creates the next task of a job, also if it elects a leader first.
 _IDLE_SECONDS = 25.0
-# Docker's defaults for the interval and the timeout of a health check, and for its retries.
-_CHECK_SECONDS, _CHECK_RETRIES = 30.0, 3
 
 
 def group_tasks(api: DockerApi, services: Sequence[str]) -> dict[str, list[Task]]:
@@ -212,7 +213,7 @@ class _Watches:
         self._errors = TaskErrors(ctx)
         self._services = {
             str(entry["ID"]): _Watch(
-                name := str(entry["Spec"]["Name"]), _watch_seconds(entry), _attempts(entry), name in unchanged
+                name := str(entry["Spec"]["Name"]), watch_seconds(entry), _attempts(entry), name in unchanged
             )
             for entry in entries
         }
@@ -224,7 +225,7 @@ class _Watches:
         """
         entries = {str(entry["ID"]): entry for entry in api.services()}
         nodes = read_candidates(api)
-        listed = self._health.judge_each(api, group_tasks(api, [id_ for id_ in self._services if id_ in entries]))
+        listed = self._health.supervise_each(api, group_tasks(api, [id_ for id_ in self._services if id_ in entries]))
         tasks = self._errors.explain(listed, nodes, overcome=True)
         now = self._ctx.run.clock()
         # A task that stops may hold the port for which another one waits.
@@ -369,7 +370,7 @@ def await_services(
         return {}
     company = company or Company()
     watched = _Watches(ctx, cluster, entries, company, unchanged, health)
-    whole = max(own_update_seconds(entry, nodes, start=_seconds_until_rollback(entry)) for entry in entries)
+    whole = max(own_update_seconds(entry, nodes, start=seconds_until_rollback(entry)) for entry in entries)
 
     def has_workers() -> bool | Pending:
         with managers() as api:
@@ -427,54 +428,10 @@ def _awaited(left: Sequence[_Watch]) -> str:
     return f"{first.name} ({first.reason})" + (f" and {len(left) - 1} more" if len(left) > 1 else "")
 
 
-def job_seconds(ctx: Context, entries: Collection[Mapping[str, Any]]) -> float:
-    """Return how long an update waits for jobs. A longer time limit of a job wins over the deadline `job`."""
-    limits, longest = ctx.fleet.deadlines, max((time_limit_of(entry["Spec"]) for entry in entries), default=0)
-    return max(limits.job, longest + limits.swarm) if longest else limits.job
-
-
 def _attempts(entry: Mapping[str, Any]) -> int:
     """Return how often a task may exit. A job gets all the restarts that it asks for."""
     policy = entry["Spec"]["TaskTemplate"].get("RestartPolicy") or {}
     return max(ATTEMPTS, int(policy.get("MaxAttempts") or 0) + 1) if is_job(entry) else ATTEMPTS
-
-
-def _watch_seconds(entry: Mapping[str, Any]) -> float:
-    """Return how long new tasks must run. A completed job and a passed health check are proof enough."""
-    test = (entry["Spec"]["TaskTemplate"].get("ContainerSpec", {}).get("Healthcheck") or {}).get("Test") or ["NONE"]
-    has_own_time = (entry["Spec"].get("UpdateConfig") or {}).get("Monitor")
-    return 0.0 if is_job(entry) or (test[0] != "NONE" and not has_own_time) else _monitor(entry)
-
-
-def _monitor(entry: Mapping[str, Any]) -> float:
-    own = entry["Spec"].get("UpdateConfig") or {}
-    return float(own.get("Monitor") or 0) / _NANO or MONITOR_SECONDS
-
-
-def _seconds_until_rollback(entry: Mapping[str, Any]) -> float:
-    """Return how long a new task may fail its health check before Swarm rolls the update back; 0 if it would not."""
-    check = entry["Spec"]["TaskTemplate"].get("ContainerSpec", {}).get("Healthcheck")
-    rolls_back = (entry["Spec"].get("UpdateConfig") or {}).get("FailureAction") == "rollback"
-    if not (check and rolls_back and "PreviousSpec" in entry):
-        return 0.0
-    attempt = sum(float(check.get(key) or 0) / _NANO or _CHECK_SECONDS for key in ("Interval", "Timeout"))
-    return float(check.get("StartPeriod") or 0) / _NANO + int(check.get("Retries") or _CHECK_RETRIES) * attempt
-
-
-def own_update_seconds(entry: Mapping[str, Any], nodes: int, *, start: float = 0.0) -> float:
-    """Return how long an update of a service takes by its own settings.
-
-    :param entry: as the API lists it.
-    :param nodes: number of tasks of a global service.
-    :param start: seconds that each task may need to become healthy.
-    """
-    own, service = entry["Spec"].get("UpdateConfig") or {}, service_of(entry)
-    return update_seconds(
-        nodes if service.replicas is None else service.replicas,
-        parallelism=int(own.get("Parallelism", 1)),
-        delay=start + float(own.get("Delay") or 0) / _NANO,
-        monitor=_monitor(entry),
-    )
 
 
 def diagnose(ctx: Context, cluster: str, manager: DockerApi, entry: Mapping[str, Any]) -> tuple[ServiceState, str]:

@@ -23,7 +23,7 @@ def read_replicas(manager: DockerApi, node: str, health: TaskHealth | None = Non
     """
     entries, tasks = _running_on(manager, node)
     if health:
-        elsewhere = health.judge(manager, [task for task in tasks if task.node != node])
+        elsewhere = health.supervise(manager, [task for task in tasks if task.node != node])
         tasks = (*(task for task in tasks if task.node == node), *elsewhere)
     crashing = {task.service for task in restarted(tasks) if task.node == node}
     if crashing:

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from metalswarm.cluster.scheduled_job import schedule_of
-from metalswarm.docker.api import DockerApi
 from metalswarm.swarm.spec import HOST_LABEL
 from metalswarm.swarm.tasks.placement import NodeCandidate, Service, Task
 from metalswarm.swarm.tasks.restarts import is_endless
+
+if TYPE_CHECKING:  # a preview imports this module, and must not load the client
+    from metalswarm.docker.api import DockerApi
 
 __all__ = ["read_candidates", "read_services", "read_tasks", "service_of", "sortable", "task_of"]
 

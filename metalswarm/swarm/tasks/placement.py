@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 
 from metalswarm.compose.services.volumes import with_volumes
 from metalswarm.compose.syntax.constraints import ENGINE_LABELS, NODE_LABELS, Constraint, read_constraint
-from metalswarm.settings.spec import HostFacts, HostSpec, OnStuck
+from metalswarm.settings.spec import Fleet, HostFacts, HostSpec, OnStuck
 
 __all__ = [
     "LABEL",
@@ -23,6 +23,7 @@ __all__ = [
     "fits",
     "gaining",
     "has_exited",
+    "is_forced",
     "left_on",
     "not_elsewhere",
     "only_here",
@@ -293,6 +294,11 @@ def stuck_policy(facts: HostFacts | None, cluster: str, remembered: OnStuck) -> 
     if isinstance(facts, HostSpec) and facts.cluster == cluster:
         return facts.pool_on_stuck
     return remembered
+
+
+def is_forced(fleet: Fleet, host: str, cluster: str, remembered: OnStuck = OnStuck.WAIT) -> bool:
+    """Return True if `on_stuck: force` applies to a host; see :func:`stuck_policy`."""
+    return stuck_policy(fleet.facts(host), cluster, remembered) is OnStuck.FORCE
 
 
 def _describe(service: Service, waiting: Sequence[Task], message: str) -> str:

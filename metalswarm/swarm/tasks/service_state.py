@@ -28,7 +28,9 @@ from metalswarm.swarm.tasks.restarts import is_periodic, without_next_runs
 __all__ = [
     "ATTEMPTS",
     "FAILED_JOB_LABEL",
+    "KNOWN_TO_FAIL",
     "STOPPED",
+    "TIME_LIMIT",
     "Phase",
     "ServiceState",
     "changed_at",
@@ -49,6 +51,11 @@ FAILED_JOB_LABEL = "metalswarm.retired.failed"
 STOPPED = ("paused", "rollback_started", "rollback_paused", "rollback_completed")
 """States in which an update has failed. Source: API reference, Service.UpdateStatus."""
 
+TIME_LIMIT = "stopped at its time limit"
+"""Cause of the failure of a job that an update has stopped."""
+
+KNOWN_TO_FAIL = "this version has failed before"
+"""Cause of the failure of a service that an update has refused to deploy again."""
 
 # Desired states of a task that was not replaced.
 _WANTED = ("running", "ready", "accepted", "complete")

@@ -51,3 +51,9 @@ def test_a_stopped_release_outlasts_a_killed_update_of_another_stack():
     journal = Record.of(state).beginning(inputs).outputs()
     assert Record.of(state, journal).scope(inputs).stacks == {"wiki"}
     assert Record.of(state, journal, frozenset(["shop"])).scope(inputs).stacks == {"shop", "wiki"}
+
+
+@pytest.mark.parametrize(("retried", "still_failed"), [("shop", "shop_eu_web"), ("shop_eu", "shop_web")])
+def test_a_retry_leaves_out_a_stack_whose_name_begins_alike(retried, still_failed):
+    state = {"stacks": {"shop": "1", "shop_eu": "1"}, "failed": {"shop_web": "2", "shop_eu_web": "2"}}
+    assert Record.of(state, retried=frozenset([retried])).scope(state).failed == {still_failed: "2"}

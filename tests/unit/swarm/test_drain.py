@@ -87,7 +87,7 @@ def test_a_drain_names_the_missing_image_and_not_the_port_that_its_tasks_still_h
     assert stuck.error == image
 
 
-TRUSTING: Any = SimpleNamespace(judge=lambda _, tasks: tasks)
+TRUSTING: Any = SimpleNamespace(supervise=lambda _, tasks: tasks)
 
 
 def test_replicas_that_start_elsewhere_need_time_and_no_restart() -> None:

@@ -12,7 +12,11 @@ import pytest
 
 from metalswarm.swarm.supervision import services
 from metalswarm.swarm.supervision.activity import Activity, last_check
-from metalswarm.swarm.supervision.services import _seconds_until_rollback, _Watches, await_services, own_update_seconds
+from metalswarm.swarm.supervision.durations import (
+    own_update_seconds,
+    seconds_until_rollback,
+)
+from metalswarm.swarm.supervision.services import _Watches, await_services
 from metalswarm.swarm.tasks.placement import NodeCandidate, Service, Task
 from metalswarm.swarm.tasks.service_state import Phase, ServiceState, changed_at, examine_service, state_of
 from metalswarm.wait import Run
@@ -109,7 +113,7 @@ def test_the_wait_for_an_update_outlasts_the_health_checks_that_decide_its_rollb
     template = {"ContainerSpec": {"Healthcheck": {"StartPeriod": 300 * 10**9, "Interval": 10 * 10**9}}}
     spec = {"Name": "web", "Mode": {"Replicated": {"Replicas": 2}}, "TaskTemplate": template}
     entry = {"ID": "web", "PreviousSpec": spec, "Spec": {**spec, "UpdateConfig": {"FailureAction": action}}}
-    assert own_update_seconds(entry, 3, start=_seconds_until_rollback(entry)) == seconds
+    assert own_update_seconds(entry, 3, start=seconds_until_rollback(entry)) == seconds
 
 
 class Clock:
