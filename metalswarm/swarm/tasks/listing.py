@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from metalswarm.cluster.scheduled_job import schedule_of
 from metalswarm.swarm.spec import HOST_LABEL
 from metalswarm.swarm.tasks.placement import NodeCandidate, Service, Task
-from metalswarm.swarm.tasks.restarts import is_endless
+from metalswarm.swarm.tasks.restarts import is_endless, max_restarts
 
 if TYPE_CHECKING:  # a preview imports this module, and must not load the client
     from metalswarm.docker.api import DockerApi
@@ -57,6 +57,7 @@ def service_of(entry: Mapping[str, Any]) -> Service:
         labels=dict(spec.get("Labels") or {}),
         updating=(entry.get("UpdateStatus") or {}).get("State") in _UPDATING,
         is_endless=is_endless(entry),
+        max_restarts=max_restarts(entry),
     )
 
 

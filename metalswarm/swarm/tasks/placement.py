@@ -88,6 +88,7 @@ class Service:
     :ivar platforms: (os, architecture) pairs of its image; empty means any.
     :ivar updating: an update or rollback is running or paused.
     :ivar is_endless: its tasks are meant to keep running, so Swarm also replaces one that ends with success.
+    :ivar max_restarts: how often Swarm restarts a replica that has failed.
     """
 
     id: str
@@ -98,6 +99,7 @@ class Service:
     labels: Mapping[str, str] = field(default_factory=dict)
     updating: bool = False
     is_endless: bool = False
+    max_restarts: float = math.inf
 
 
 def fits(service: Service, candidate: NodeCandidate) -> bool:

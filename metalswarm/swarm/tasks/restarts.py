@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -45,22 +46,31 @@ class _Restart:
 
 def is_periodic(entry: Mapping[str, Any]) -> bool:
     """Return True if a service, as the API lists it, uses a long restart delay as its schedule."""
-    policy = entry["Spec"]["TaskTemplate"].get("RestartPolicy") or {}
-    restarts_always = (policy.get("Condition") or "any") == "any"
-    return restarts_always and int(policy.get("Delay") or 0) >= _SHORTEST_SCHEDULE_NANOSECONDS
+    return _condition(entry) == "any" and int(_policy(entry).get("Delay") or 0) >= _SHORTEST_SCHEDULE_NANOSECONDS
 
 
 def is_endless(entry: Mapping[str, Any]) -> bool:
     """Return True if a service, as the API lists it, restarts every task that ends, and not as its schedule."""
-    policy = (entry["Spec"].get("TaskTemplate") or {}).get("RestartPolicy") or {}
-    restarts_always = (policy.get("Condition") or "any") == "any" and not policy.get("MaxAttempts")
-    return restarts_always and int(policy.get("Delay") or 0) < _SHORTEST_SCHEDULE_NANOSECONDS
+    return _condition(entry) == "any" and max_restarts(entry) == math.inf and not is_periodic(entry)
+
+
+def max_restarts(entry: Mapping[str, Any]) -> float:
+    """Return how often Swarm restarts a failed replica of a service, as the API lists it."""
+    return 0 if _condition(entry) == "none" else _policy(entry).get("MaxAttempts") or math.inf
+
+
+def _condition(entry: Mapping[str, Any]) -> str:
+    return _policy(entry).get("Condition") or "any"
+
+
+def _policy(entry: Mapping[str, Any]) -> Mapping[str, Any]:
+    return (entry["Spec"].get("TaskTemplate") or {}).get("RestartPolicy") or {}
 
 
 def without_next_runs(tasks: Sequence[Task]) -> list[Task]:
     """Return the tasks of a periodic service, without those that wait for their time after a successful run."""
     kept: list[Task] = []
-    for history in _histories(tasks):
+    for history in replica_histories(tasks):
         runs = [task for task in history if task.state in ("complete", "failed", "rejected")]
         if history[-1].wanted == "ready" and runs and runs[-1].state == "complete":
             kept += history[: history.index(runs[-1]) + 1]
@@ -71,14 +81,14 @@ def without_next_runs(tasks: Sequence[Task]) -> list[Task]:
 
 def count_restarts(tasks: Sequence[Task], now: datetime) -> int:
     """Count the failed tasks that Swarm has replaced in the last hour. It remembers four for each replica."""
-    restarts = (restart for history in _histories(tasks) for restart in _restarts(history))
+    restarts = (restart for history in replica_histories(tasks) for restart in _restarts(history))
     return sum(restart.task.state == "failed" and now - restart.time <= timedelta(hours=1) for restart in restarts)
 
 
 def last_return(tasks: Sequence[Task]) -> str:
     """Return when a replica has last started after a release or the absence of its host; empty if none has."""
     returns = []
-    for *earlier, newest in _histories(tasks):
+    for *earlier, newest in replica_histories(tasks):
         ended_by_itself = bool(earlier) and earlier[-1].state in ("failed", "complete")
         if newest.state == "running" and not ended_by_itself:
             returns.append(newest.changed)
@@ -98,7 +108,7 @@ def find_crash_loop(
         is_recent = restart.task.created >= since and now - restart.time <= _LONGEST_LOOP
         return restart.task.state == "failed" and is_recent and not _may_be_reboot(restart.task, swarm)
 
-    for history in _histories(tasks):
+    for history in replica_histories(tasks):
         crashes = list(takewhile(is_crash, reversed(_restarts(history))))
         if len(crashes) < _CRASHES or history[-1].state == "complete":
             continue
@@ -116,7 +126,7 @@ def _may_be_reboot(failed: Task, swarm: Collection[Sequence[Task]]) -> bool:
     return not any(task.changed < failed.created for task in running)
 
 
-def _histories(tasks: Sequence[Task]) -> Iterable[list[Task]]:
+def replica_histories(tasks: Sequence[Task]) -> Iterable[list[Task]]:
     """Return the tasks of each replica, the oldest first."""
     histories: dict[tuple[int, str], list[Task]] = {}
     for task in sorted(tasks, key=lambda task: task.created):

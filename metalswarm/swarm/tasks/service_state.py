@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -23,7 +22,7 @@ from metalswarm.swarm.tasks.placement import (
     has_exited,
     place_of,
 )
-from metalswarm.swarm.tasks.restarts import is_periodic, without_next_runs
+from metalswarm.swarm.tasks.restarts import is_periodic, max_restarts, replica_histories, without_next_runs
 
 __all__ = [
     "ATTEMPTS",
@@ -140,24 +139,29 @@ def _count(
     :param history: all tasks, the newest first.
     """
     running = [task for task in wanted if task.state == "running"]
-    done = [] if service.is_endless else _done(history)
+    latest = [] if service.is_endless else _latest_tasks(service, history)
+    done = [task for task in latest if task.state == "complete"]
     if service.replicas is not None:
-        # Swarm keeps the earlier tasks of a replica that was removed. They are no surplus.
         vacant = max(service.replicas - len(running), 0)
         return len(running) + min(len(done), vacant), service.replicas
     fitting = {node.id for node in nodes if node.open and fits(service, node)}
     return sum(task.node in fitting for task in (*running, *done)), len(fitting)
 
 
-def _done(history: Sequence[Task]) -> list[Task]:
-    """Return the tasks that have completed and have no successor, as with the restart condition `on-failure`.
+def _latest_tasks(service: Service, tasks: Sequence[Task]) -> list[Task]:
+    """Return the latest task of each replica that the service still has.
 
-    :param history: all tasks, the newest first.
+    Swarm keeps the earlier tasks of a removed replica. The last one has failed with restarts left, or is from before
+    an update, and so older than the tasks of the other replicas.
     """
-    newest: dict[tuple[int, str], Task] = {}
-    for task in history:
-        newest.setdefault(place_of(task), task)
-    return [task for task in newest.values() if task.state == "complete"]
+    latest = []
+    for history in replica_histories(tasks):
+        task = history[-1]
+        is_given_up = sum(attempt.state != "complete" for attempt in history) > service.max_restarts
+        if task.wanted in _WANTED or task.state == "complete" or is_given_up:
+            latest.append(task)
+    kept = (task for task in latest if task.wanted != "remove")
+    return sorted(kept, key=lambda task: (task.wanted in _WANTED, task.created), reverse=True)[: service.replicas]
 
 
 def most_attempts(tasks: Iterable[Task]) -> int:
@@ -253,8 +257,7 @@ def _job_state(entry: Mapping[str, Any], run: Sequence[Task], nodes: Sequence[No
         return ServiceState(Phase.RUNS, running=wanted, wanted=wanted)
     problem, cause = f"{done} of {wanted} tasks completed", cause_of(left, overcome=True)
     failed = [task for task in left if task.state in ("rejected", "failed")]
-    policy = entry["Spec"]["TaskTemplate"].get("RestartPolicy") or {}
-    restarts = 0 if policy.get("Condition") == "none" else policy.get("MaxAttempts") or math.inf
+    restarts = max_restarts(entry)
     if most_attempts(failed) > restarts or most_attempts(task for task in failed if not has_exited(task)) >= ATTEMPTS:
         return ServiceState(Phase.FAILS, f"the job has failed ({problem})", cause, done, wanted)
     waits = cause and all(task.state in UNPLACED for task in left)

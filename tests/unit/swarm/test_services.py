@@ -317,3 +317,23 @@ def test_the_end_of_a_wait_claims_no_success_and_no_join(
     ctx: Any = SimpleNamespace(run=Run(progress=reject_after), fleet=fleet, shared=lambda kind: kind())
     assert await_services(ctx, "blue", lambda: nullcontext(swarm), ["web"])["web"].cause == NO_IMAGE
     assert lines[-1].startswith(last_line)
+
+
+@pytest.mark.parametrize(
+    ("policy", "removed", "present", "running"),
+    [
+        ({"Condition": "on-failure"}, ("complete", "1"), ["pending"], 0),
+        ({"Condition": "on-failure"}, ("complete", "9"), ["failed", "pending"], 0),
+        ({"Condition": "on-failure", "MaxAttempts": 1}, ("complete", "1"), ["failed", "failed"], 0),
+        ({"Condition": "none"}, ("complete", "1"), ["failed"], 0),
+        ({"Condition": "none"}, ("complete", "1"), ["shutdown"], 0),
+        ({"Condition": "none"}, ("failed", "1"), ["complete"], 1),
+        ({"Condition": "on-failure"}, ("failed", "9"), ["complete"], 1),
+    ],
+)
+def test_the_last_run_of_a_removed_replica_does_not_stand_for_another_replica(policy, removed, present, running):
+    spec = {"Name": "web", "Mode": {"Replicated": {"Replicas": 1}}, "TaskTemplate": {"RestartPolicy": policy}}
+    tasks = [task(removed[0], "shutdown", created=removed[1], slot=2)]
+    for created, state in enumerate(present, start=2):
+        tasks.append(task(state, "running" if state == "pending" else "shutdown", created=str(created)))
+    assert examine_service({"ID": "web", "Spec": spec, "CreatedAt": "0"}, tasks, NODES).running == running
