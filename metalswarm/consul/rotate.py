@@ -31,6 +31,7 @@ from metalswarm.consul.spec import MemberSpec
 from metalswarm.consul.state import LocalFiles, observe_files
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError, MetalError
+from metalswarm.host.connection import connect
 from metalswarm.locks import cluster_lock
 from metalswarm.parallel import in_parallel
 from metalswarm.pki.authority import BOTH, Authority, generation_of, generations_in, joined, trusted
@@ -229,8 +230,7 @@ class _Rotation:
     def _each(self, hosts: Collection[str], act: Callable[[str, Ssh], None]) -> None:
         def guarded(host: str) -> None:
             try:
-                deadline = self._ctx.run.deadline(LOOK_SECONDS)
-                act(host, self._ctx.ssh.connect(self._ctx.access(host), deadline=deadline))
+                act(host, connect(self._ctx, host))
             except (HostError, ClusterError) as error:
                 self._failures[host] = _brief(error)
 

@@ -17,6 +17,7 @@ from metalswarm.consul.renew import certificate_end
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError, PlanRefused
+from metalswarm.host.connection import connect
 from metalswarm.parallel import in_parallel
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import LOOK_SECONDS, Deadline, Pending, Run, wait_until
@@ -183,8 +184,7 @@ def observe_others(ctx: Context, spec: MemberSpec) -> dict[str, ServerState | No
 
 def _formed(ctx: Context, spec: MemberSpec, host: str) -> ServerState | None:
     try:
-        deadline = ctx.run.deadline(_LOOK_SECONDS).look(_LOOK_SECONDS)
-        ssh = ctx.ssh.connect(ctx.access(host), deadline=deadline)
+        ssh = connect(ctx, host, _LOOK_SECONDS, is_quiet=True)
         files = observe_files(ssh)
         if files.formed or not files.active:
             return ServerState(files.formed)

@@ -105,6 +105,7 @@ class _Summary:
         self._changes = sorted(with_wanted_hooks(changes, new.fleet, self._reinstalled), key=lambda change: change.host)
         self._contents, self._known, self._built = contents, volumes, built
         self._claimed = claimed
+        self._drained = {change.host for change in self._changes if change.disrupts or self._drains(change)}
         self._leaving = find_leavers(DeleteReason.REMOVED, old.fleet, new.fleet, built)
         self._repairs = [
             *describe_repairs(old.fleet, new.fleet, self._changes, built),
@@ -169,7 +170,6 @@ class _Summary:
         yield from (Line(f"the boot service is removed from {place}") for place in was if place not in will)
 
     def _volumes(self, erased: Collection[str]) -> Iterator[Line]:
-        drained = {change.host for change in self._changes if change.disrupts or self._drains(change)}
         repaired = self._repaired_by(Verb.DRAIN)
         # A node that is replaced leaves its swarm first, also if its disks stay.
         gone = self._hosts_with("SwarmNode", Operation.REPLACE).union(erased)
@@ -192,7 +192,7 @@ class _Summary:
                     self._stacks[name],
                     known,
                     gone,
-                    drained,
+                    self._drained,
                     repaired,
                     overdue,
                     killed,
@@ -269,11 +269,10 @@ class _Summary:
 
     def _guarded_replicas(self) -> Iterator[Line]:
         """Name the minimums of the clusters in which a replica may stop with its host."""
-        drained = {change.host for change in self._changes if change.disrupts or self._drains(change)}
         changed = self._hosts_with("SwarmNode", Operation.UPDATE, Operation.REPLACE) | self._repaired_by(Verb.DRAIN)
         for name, cluster in self._new.clusters.items():
             members = {*self._old.clusters[name].hosts} if name in self._old.clusters else set()
-            if members & {*drained, *changed, *self._reinstalled} or members - {*cluster.hosts}:
+            if members & {*self._drained, *changed, *self._reinstalled} or members - {*cluster.hosts}:
                 yield from (Line(f"{cluster.name}: {line}") for line in self._stacks[name].guarded_hosts())
 
     def _power(self) -> Iterator[Line]:

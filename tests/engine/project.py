@@ -7,7 +7,6 @@ import contextlib
 import json
 import os
 import shutil
-import signal
 import subprocess
 import sys
 import time
@@ -17,6 +16,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
+import psutil
 import yaml
 
 from tests.engine.hanging import end_with_traces
@@ -263,11 +263,10 @@ class Project:
 
     def end_processes(self) -> None:
         """Kill what the commands of this project have left running. A plain program outlives a killed engine."""
-        mark = f"PULUMI_HOME={self.folder / 'home'}".encode()
-        for process in Path("/proc").glob("[0-9]*"):
-            with contextlib.suppress(OSError):  # it has ended, or it belongs to another user
-                if mark in (process / "environ").read_bytes().split(b"\0"):
-                    os.kill(int(process.name), signal.SIGKILL)
+        for process in psutil.process_iter():
+            with contextlib.suppress(psutil.Error):  # it has ended, or it belongs to another user
+                if process.environ().get("PULUMI_HOME") == str(self.folder / "home"):
+                    process.kill()
 
     def remove(self) -> None:
         shutil.rmtree(self.folder, ignore_errors=True)

@@ -13,6 +13,7 @@ from dataclasses import replace
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 
+import psutil
 import pytest
 
 from lab.api import Lab
@@ -225,9 +226,9 @@ def traces(mark: str) -> dict[str, set[str]]:
 def command_lines() -> list[str]:
     """Return the arguments of each process that does not end meanwhile."""
     found = []
-    for process in Path("/proc").glob("[0-9]*"):
-        with suppress(OSError):
-            found.append((process / "cmdline").read_bytes().replace(b"\0", b" ").decode(errors="replace"))
+    for process in psutil.process_iter():
+        with suppress(psutil.Error):
+            found.append(" ".join(process.cmdline()))
     return found
 
 

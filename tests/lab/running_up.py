@@ -7,7 +7,9 @@ import queue
 import signal
 import subprocess
 import threading
-from pathlib import Path
+from contextlib import suppress
+
+import psutil
 
 from tests.lab.stack import LabStack
 from tests.waiting import wait_for
@@ -86,13 +88,10 @@ class RunningUp:
 
     def _found(self) -> list[tuple[int, str]]:
         found = []
-        for entry in Path("/proc").glob("[0-9]*"):
-            try:
-                if os.readlink(entry / "cwd") == self._folder:
-                    arguments = (entry / "cmdline").read_bytes().replace(b"\0", b" ").decode()
-                    found.append((int(entry.name), arguments))
-            except OSError:
-                continue
+        for process in psutil.process_iter():
+            with suppress(psutil.Error):
+                if process.cwd() == self._folder:
+                    found.append((process.pid, " ".join(process.cmdline())))
         return found
 
     def end(self) -> None:

@@ -125,16 +125,19 @@ def stack(lab: Lab, pulumi_bin: Path, compose_bin: Path, tmp_path_factory: pytes
     return stack
 
 
-def tasks(stack: LabStack, service: str, state: str) -> list[dict[str, Any]]:
+def tasks(stack: LabStack, service: str, state: str | None = None) -> list[dict[str, Any]]:
     found = stack.docker("/tasks", params={"filters": json.dumps({"service": [f"shop_{service}"]})})
-    return [task for task in found if task["Status"]["State"] == state]
+    return [task for task in found if state in (None, task["Status"]["State"])]
+
+
+def host_of(stack: LabStack, task: dict[str, Any]) -> str:
+    return next(name for name, node in stack.swarm_nodes().items() if node["id"] == task["NodeID"])
 
 
 def running(stack: LabStack, service: str) -> tuple[str, str]:
     """Return the host and the container of a service's only task."""
     (task,) = tasks(stack, service, "running")
-    hosts = {node["id"]: name for name, node in stack.swarm_nodes().items()}
-    return hosts[task["NodeID"]], task["Status"]["ContainerStatus"]["ContainerID"]
+    return host_of(stack, task), task["Status"]["ContainerStatus"]["ContainerID"]
 
 
 def test_services_get_what_compose_would_give_them(stack: LabStack) -> None:
@@ -179,10 +182,9 @@ def test_services_get_what_compose_would_give_them(stack: LabStack) -> None:
 
     workers = tasks(stack, "worker", "running")
     assert len(workers) == 2
-    hosts = {node["id"]: name for name, node in stack.swarm_nodes().items()}
     for task in workers:
         container = task["Status"]["ContainerStatus"]["ContainerID"]
-        (found,) = json.loads(stack.ssh(hosts[task["NodeID"]], f"docker inspect {container}"))
+        (found,) = json.loads(stack.ssh(host_of(stack, task), f"docker inspect {container}"))
         assert f"SLOT={task['Slot']}" in found["Config"]["Env"]
         assert found["HostConfig"]["NanoCpus"] == 250_000_000
         assert "shop_default" in found["NetworkSettings"]["Networks"]
@@ -209,14 +211,12 @@ def test_the_last_run_of_a_removed_replica_does_not_count(stack: LabStack) -> No
         stack.up().expect()
 
     def states() -> list[str]:
-        found = stack.docker("/tasks", params={"filters": json.dumps({"service": ["shop_spare_idle"]})})
-        return sorted(task["Status"]["State"] for task in found)
+        return sorted(task["Status"]["State"] for task in tasks(stack, "spare_idle"))
 
     stack.fleet["clusters"]["blue"].setdefault("stacks", {})["shop_spare"] = {"files": "spare.yaml"}
     deploy(replicas=2)
     stopped, _ = tasks(stack, "spare_idle", "running")
-    hosts = {node["id"]: name for name, node in stack.swarm_nodes().items()}
-    stack.ssh(hosts[stopped["NodeID"]], f"docker stop {stopped['Status']['ContainerStatus']['ContainerID']}")
+    stack.ssh(host_of(stack, stopped), f"docker stop {stopped['Status']['ContainerStatus']['ContainerID']}")
     deploy(replicas=1)
     wait_for("Swarm has deleted the stopped task's successor", lambda: states() == ["complete", "running"])
     shown = stack.metalswarm("status", "--stack", "dev").stdout

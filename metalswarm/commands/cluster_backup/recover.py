@@ -344,7 +344,7 @@ def restore_swarm(ctx: Context, cluster: str, host: str, sealed: bytes, *, ask_k
     plain = decrypt_key(file, key or ask_key(), host=host) if is_encrypted(file) else None
     limits = ctx.fleet.deadlines
     deadline = ctx.run.deadline(limits.engine)
-    ssh = ctx.ssh.connect(ctx.access(host), deadline=deadline)
+    ssh = connect(ctx, host, limits.engine)
     for unit in ("docker.socket", "docker.service"):
         stop(ssh, unit, deadline=deadline, disable=False)
     put_raft(ctx, ssh, content)

@@ -39,6 +39,11 @@ class BmcVisit:
     seconds: float = 0.0
     hardware: Check | None = None
 
+    @property
+    def sensor_seconds(self) -> float:
+        """The least time in which this BMC can report its sensors."""
+        return self.seconds * _FEWEST_REQUESTS
+
 
 def visit_bmc(ctx: Context, address: BmcAddress) -> BmcVisit:
     """Read the power state, and the health if that takes no further request."""
@@ -46,7 +51,7 @@ def visit_bmc(ctx: Context, address: BmcAddress) -> BmcVisit:
         visit = _ask_power(ctx, bmc)
         if not bmc.reads_sensors:
             return replace(visit, hardware=_check(bmc.health()))
-        if visit.seconds * _FEWEST_REQUESTS > QUICK_SECONDS:
+        if visit.sensor_seconds > QUICK_SECONDS:
             # One late answer may be a lost datagram. Without a second answer, the BMC is reported as slow.
             with suppress(BmcError):
                 return _ask_power(ctx, bmc)
@@ -71,7 +76,7 @@ def complete_health(ctx: Context, visits: Mapping[str, BmcVisit | None], seconds
             found[name] = Check(UNKNOWN)
         elif visit.hardware:
             found[name] = visit.hardware
-        elif visit.seconds * _FEWEST_REQUESTS > seconds:
+        elif visit.sensor_seconds > seconds:
             found[name] = _too_slow(seconds)
         else:
             unread[name] = ctx.fleet.hosts[name]

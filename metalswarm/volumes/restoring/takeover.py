@@ -13,7 +13,7 @@ from metalswarm.swarm.tasks.placement import NodeCandidate
 from metalswarm.volumes.backups.repositories import read_catalog
 from metalswarm.volumes.decisions.snapshots import Catalog, Snapshot
 from metalswarm.volumes.move import await_running, finish_moves
-from metalswarm.volumes.records.hosts import RunNotes
+from metalswarm.volumes.records.hosts import RunNotes, loses_member
 from metalswarm.volumes.records.record import Record
 from metalswarm.volumes.restoring.restore import download
 from metalswarm.volumes.spec import Binding, Group
@@ -33,9 +33,8 @@ def prepare_restore(record: Record, times: Mapping[str, str]) -> dict[str, list[
         _await_down(record, host)
     catalog = read_catalog(ctx, record.cluster)
     chosen = {name: _consented_backup(ctx.fleet.limits, catalog, name, bindings[name]) for name in times}
-    staying = {*ctx.fleet.clusters[record.cluster].hosts} - ctx.shared(RunNotes).erased
     for host in hosts:
-        ensure_off(ctx, host, leaves=host not in staying)
+        ensure_off(ctx, host, leaves=loses_member(ctx, record.cluster, host))
     return chosen
 
 

@@ -17,7 +17,7 @@ from metalswarm.volumes.decisions.pinning import placement_edit
 from metalswarm.volumes.decisions.plan import choose_hosts
 from metalswarm.volumes.inspecting.review import Review, refuse
 from metalswarm.volumes.move import await_running, find_obstacle, move
-from metalswarm.volumes.records.hosts import RunNotes, is_busy, list_hosts, read_declared
+from metalswarm.volumes.records.hosts import is_busy, list_hosts, loses_member, read_declared
 from metalswarm.volumes.records.observe import Seen
 from metalswarm.volumes.records.record import Record
 from metalswarm.volumes.restoring.takeover import prepare_restore, restore_lost
@@ -337,9 +337,7 @@ def _give_up_rest(record: Record, census: Census, group: Group, target: Host) ->
 
 def _may_be_cut_off(record: Record, census: Census, host: str) -> bool:
     """Return True for an unreachable host that stays in its cluster. One that leaves is fenced by its removal."""
-    ctx = record.ctx
-    stays = host in ctx.fleet.clusters[record.cluster].hosts and host not in ctx.shared(RunNotes).erased
-    return stays and census.silent.get(host) == UNREACHABLE
+    return not loses_member(record.ctx, record.cluster, host) and census.silent.get(host) == UNREACHABLE
 
 
 def place_new(record: Record, seen: Seen, groups: Sequence[Group]) -> None:
