@@ -12,9 +12,10 @@ from metalswarm.cluster.fleet_plan import FleetPlan, dissolved, is_dropped, last
 from metalswarm.cluster.preview import names_in_short, sentence, summarise
 from metalswarm.cluster.quorum import Member
 from metalswarm.compose.previews.changes import StacksUpdate
+from metalswarm.docker.spec import PROXY_BOOLEANS, EngineSpec
+from metalswarm.docker.store import CONTAINERD_ROOT, may_use_containerd
 from metalswarm.features.plan import FEATURES
 from metalswarm.machine.plan import DeleteReason, DiskLoss
-from metalswarm.rollout.adaptations import describe_adaptations
 from metalswarm.rollout.change import Change, Installed, Operation
 from metalswarm.rollout.disks import Erased, describe_disks, describe_kept_systems, erased_hosts, unfinished_hosts
 from metalswarm.rollout.hook_commands import hook_commands, with_wanted_hooks
@@ -29,7 +30,7 @@ from metalswarm.rollout.restarts import describe_restarts, plan_restarts
 from metalswarm.rollout.services import describe_additions, describe_losses, with_registered
 from metalswarm.rollout.unfinished import Built, describe_due, describe_redeployments, describe_repairs
 from metalswarm.settings.sections.fencing import Fence
-from metalswarm.settings.spec import EngineRule, HostSpec
+from metalswarm.settings.spec import EngineRule, Fleet, HostSpec
 from metalswarm.volumes.previews.announce import describe_limits, describe_new_volumes
 from metalswarm.volumes.previews.preview import VolumesUpdate
 from metalswarm.volumes.records.known import Known
@@ -57,6 +58,9 @@ IMPLIED = frozenset(
     | {"state"}
 )
 """Inputs and outputs that change because a host joins, leaves, or changes its role or power, which other lines say."""
+
+# The RHEL family does not have this package, and the systems that have it come without SELinux.
+_DEBIAN_PACKAGE = "docker.io"
 
 
 def summarise_fleet(
@@ -420,3 +424,32 @@ def _says(was: Member | None, will: Member | None) -> bool:
     if was is None or will is None:
         return was is not will
     return replace(was, address="", rack="") != replace(will, address="", rack="")
+
+
+def describe_adaptations(fleet: Fleet, changes: Collection[Change]) -> Iterator[Line]:
+    managed = {
+        name for name, host in fleet.hosts.items() if host.purpose.has_docker and host.engine is not EngineRule.KEEP
+    }
+    changes = [change for change in changes if change.host in managed]
+    if hosts := sorted(change.host for change in changes if _may_mount_images(fleet, change)):
+        yield Line(
+            f"{names_in_short(hosts)}: if Docker's data has its own disk, a directory on it may be mounted "
+            f"at {CONTAINERD_ROOT} for images"
+        )
+    if hosts := sorted(change.host for change in changes if _may_set_booleans(fleet, change)):
+        booleans = " and ".join(PROXY_BOOLEANS)
+        yield Line(f"{names_in_short(hosts)}: if SELinux is enabled, its booleans {booleans} are switched on")
+
+
+def _may_mount_images(fleet: Fleet, change: Change) -> bool:
+    if change.resource != "DockerEngine" or change.operation is Operation.UPDATE:
+        return False
+    engine = EngineSpec.of(fleet, change.host)
+    return may_use_containerd(engine.daemon, engine.version)
+
+
+def _may_set_booleans(fleet: Fleet, change: Change) -> bool:
+    if change.resource != "SwarmNode" or fleet.docker.package == _DEBIAN_PACKAGE:
+        return False
+    opens_port = change.operation is not Operation.UPDATE or "role" in change.keys or "keep" in change.keys
+    return opens_port and fleet.hosts[change.host].is_manager

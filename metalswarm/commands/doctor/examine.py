@@ -33,24 +33,27 @@ from metalswarm.commands.doctor.report import (
     Trouble,
 )
 from metalswarm.commands.doctor.system import describe_system, find_low_limit, observe_system
-from metalswarm.commands.doctor.vrrp import check_vrrp
 from metalswarm.consul.spec import HTTPS_PORT
 from metalswarm.context import Context
 from metalswarm.docker.packet_filter import find_lost_rules, find_no_forwarding
 from metalswarm.docker.spec import TLS_PORT
 from metalswarm.errors import BmcError, BmcFault, Cancelled, HostError, MetalError, SettingsError
+from metalswarm.features.floating.answers import Candidate
+from metalswarm.features.floating.files import SCRIPT
 from metalswarm.features.private_network.reach import find_unreached
 from metalswarm.host import plan
 from metalswarm.host.address import find_wrong_address
 from metalswarm.host.facts import measure_skew, observe_facts
-from metalswarm.host.firewall import check_ports
+from metalswarm.host.firewall import check_ports, client_addresses, observe_filter, open_advice
 from metalswarm.host.package_managers import packages_of
 from metalswarm.host.packages import lock_holder
+from metalswarm.host.plan import Shortfall
 from metalswarm.host.spec import ReadySpec
 from metalswarm.machine.media import check_medium, medium_service
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.access import BmcAddress, BmcProtocol, IpmiDriver
+from metalswarm.settings.models.feature_ports import VRRP, feature_ports
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import EngineRule, HostFacts, HostSpec
 from metalswarm.settings.validate import named_hosts
@@ -415,3 +418,21 @@ def _observe_bmc(ctx: Context, facts: HostFacts, budget: SessionLimits) -> BmcSt
             return replace(seen, media_trouble=Trouble.of(error))
         return replace(seen, boots_media=True)
     return seen
+
+
+def check_vrrp(ctx: Context, ssh: Ssh) -> Shortfall | None:
+    """Look for a second holder: a host that gets no advertisements takes the address too."""
+    host = ssh.access.host
+    needs = feature_ports(ctx.fleet, host) if host in ctx.fleet.hosts else []
+    need = next((need for need in needs if need.port == VRRP and need.clients), None)
+    if need is None:
+        return None
+    candidate = SCRIPT.ask(ssh, Candidate, "observe", "rival")
+    if not candidate.has_rival:
+        return None
+    # Advertisements come from the network of the floating address, which may be a VLAN.
+    senders = client_addresses(ctx.fleet, need)
+    return Shortfall(
+        f"it holds {candidate.address} together with the MAC {candidate.other[0].lower()}, so VRRP seems blocked",
+        open_advice(observe_filter(ssh), [VRRP], senders, host=host, peer=need.clients[0]),
+    )

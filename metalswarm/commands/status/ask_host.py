@@ -8,7 +8,6 @@ from dataclasses import dataclass, field, replace
 from typing import Generic, TypeVar
 
 from metalswarm.commands.status.evicted import SignOfLife, find_sign_of_life
-from metalswarm.commands.status.features import with_features
 from metalswarm.commands.status.hardware import BmcVisit, visit_bmc
 from metalswarm.commands.status.next_step import Presence
 from metalswarm.consul.renew import certificate_end
@@ -18,6 +17,8 @@ from metalswarm.docker.config import observe_engine
 from metalswarm.docker.packet_filter import find_lost_rules
 from metalswarm.docker.spec import EngineStatus
 from metalswarm.errors import BmcError, BmcFault, Cancelled, HostError, MetalError
+from metalswarm.features.host import observe_features
+from metalswarm.features.plan import configured
 from metalswarm.host.connection import connect
 from metalswarm.host.plan import Shortfall
 from metalswarm.host.ready import observe_ready
@@ -169,3 +170,20 @@ def _installation(ctx: Context, access: Access) -> ReadyStatus | None:
         f"{report.event}: {report.text}",
         "wait for the update that installs it. If it was interrupted, run `pulumi up`",
     )
+
+
+def with_features(ctx: Context, access: Access, ready: ReadyStatus, *, bmc_answers: Callable[[], bool]) -> ReadyStatus:
+    """Add the features that differ from the configuration, or cannot be read.
+
+    :param bmc_answers: a BMC that does not answer has a finding of its own, and is not asked again.
+    """
+    changes = [
+        replace(change, for_status=True) for change in configured(ctx.fleet, access.host) if change.new is not None
+    ]
+    found = observe_features(ctx, access, [one for one in changes if not one.feature.needs_bmc or bmc_answers()])
+    lines = [*found.drifted.values(), *(f"{name} was not checked: {why}" for name, why in found.unread.items())]
+    if not lines:
+        return ready
+    condition = "other settings" if ready.ready else ready.condition
+    cause = "; ".join(filter(None, (ready.cause, *lines)))
+    return replace(ready, condition=condition, cause=cause, next_step=ready.next_step or found.next_step)

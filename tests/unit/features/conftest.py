@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from metalswarm.cluster.diff import BEGUN
-from metalswarm.commands.status.features import with_features
+from metalswarm.commands.status.ask_host import with_features
 from metalswarm.components.internal.inputs import hook_inputs, host_inputs
 from metalswarm.docker.spec import EngineSpec
 from metalswarm.features.host import change_features, remove_features
