@@ -236,11 +236,12 @@ def test_a_refused_release_that_is_reverted_is_applied_also_if_a_host_fails_the_
     assert "cannot move from n5" in "\n".join(result.trace)
 
 
-def test_the_update_after_a_move_to_a_host_that_was_being_erased_succeeds():
+def test_no_volume_moves_to_a_host_that_is_being_erased_after_a_lost_state():
     steps = "start small 0; avoid a; up off=36:@a; lose-state; reinstall n2; avoid b; recover"
     result = play(steps.split("; "))
     assert result.violation is None, "\n".join(result.trace)
-    assert "n2: cannot finish the move of a volume here" in "\n".join(result.trace)
+    assert "n2: its disks are erased" in "\n".join(result.trace)
+    assert "cannot finish the move of a volume here" not in "\n".join(result.trace)
 
 
 @pytest.mark.integration

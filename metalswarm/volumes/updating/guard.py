@@ -191,10 +191,10 @@ def before_erase(ctx: Context, host: str, access: Access | None) -> None:
     notes = ctx.shared(RunNotes)
     if host in notes.replicated:
         stock = _ask_host(ctx, host, access) if access else None
-        refuse(ctx, _last_copies(ctx, host, stock, [seen for _, seen in _swarms(ctx).values()]))
+        refuse(ctx, _last_copies(ctx, host, stock, [seen for _, seen in _close_node(ctx, host).values()]))
     if host in notes.cleared:
         return
-    swarms = _swarms(ctx)
+    swarms = _close_node(ctx, host)
     for cluster, (_, seen) in swarms.items():
         recall(ctx, cluster, witnesses_of(seen))
     refuse(ctx, erased_data(ctx, host, access, [seen for _, seen in swarms.values()]))
@@ -295,8 +295,12 @@ def _wanted(ctx: Context) -> list[Consumer] | None:
         return None
 
 
-def _swarms(ctx: Context) -> dict[str, tuple[str | None, Seen]]:
-    """Return ID and answers of each cluster's swarm. A silent one is not asked again for other hosts of this run."""
+def _close_node(ctx: Context, host: str) -> dict[str, tuple[str | None, Seen]]:
+    """Let no volume move to the present node of a host, and return the ID and answers of each cluster's swarm.
+
+    After a lost state, the node has not left, and Swarm lists it as ready while its disks are erased. A silent swarm is
+    not asked again for other hosts of this run.
+    """
     notes, found = ctx.shared(RunNotes), dict[str, tuple[str | None, Seen]]()
     for name, cluster in ctx.fleet.clusters.items():
         if name in notes.silent:
@@ -308,7 +312,9 @@ def _swarms(ctx: Context) -> dict[str, tuple[str | None, Seen]]:
             running = tuple(one.name for one in managers if not (one.hold or (one.bmc and is_off(ctx, one.bmc))))
             with ReachableManagers(ctx, "", peers=running).open(None) as answer:
                 if answer:
-                    found[name] = answer[1].swarm, observe(answer[0], ctx.fleet, name)
+                    seen = observe(answer[0], ctx.fleet, name)
+                    notes.vacated.update(node.id for node in seen.nodes if node.host == host)
+                    found[name] = answer[1].swarm, seen
                 else:
                     notes.silent.add(name)
     return found
