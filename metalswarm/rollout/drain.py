@@ -11,7 +11,7 @@ from metalswarm.docker.api import DockerApi
 from metalswarm.errors import MetalError
 from metalswarm.features.service import enter_service, leave_service
 from metalswarm.rollout.check import await_container
-from metalswarm.rollout.handover import hand_over
+from metalswarm.rollout.handover import hand_over, keeping_others_in_service, must_hand_over
 from metalswarm.rollout.node import RolledNode
 from metalswarm.rollout.note import DrainNote, read_drain, write_drain
 from metalswarm.swarm.health.tasks import TaskHealth
@@ -55,7 +55,12 @@ def drain(node: RolledNode, why: str) -> None:
 
 
 def _step_down(node: RolledNode, view: View, why: str) -> None:
-    node.start_engine = hand_over(node.ctx, node.health, view, leave_stopped=isinstance(why, Restart))
+    def stop_engine(_: DockerApi, now: View) -> None:
+        node.start_engine = hand_over(node.ctx, node.health, now, leave_stopped=isinstance(why, Restart))
+
+    if must_hand_over(view, node.health.node):
+        with keeping_others_in_service(node.ctx, node.health.cluster, node.host):
+            node.ask_manager("has handed over the lead", stop_engine)  # a manager may have failed during the wait
 
 
 def undrain(node: RolledNode) -> None:

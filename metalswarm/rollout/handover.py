@@ -8,7 +8,8 @@ without its volume. Seen with Docker 26.1. Source: swarmkit, ca/forward.go (With
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
 
@@ -22,7 +23,7 @@ from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.state import View
 from metalswarm.wait import Pending, wait_until
 
-__all__ = ["hand_over"]
+__all__ = ["Elections", "hand_over", "keeping_others_in_service", "must_hand_over"]
 
 _TIMER = "metalswarm-engine-start"
 # The host starts its engine by itself after this time, in case that the update is killed.
@@ -31,7 +32,39 @@ _RESUME_SECONDS = 20
 # An election takes 10 to 20 s. A request that a manager gets meanwhile may still hang after it, so early ones get
 # little time. Later ones get the usual time, which a busy manager needs.
 _BRIEFLY_SECONDS = 25
+# Time for another host to restart its engine and return to service. A reboot is not awaited to its end.
+_RETURN_SECONDS = 20
 _START = ("systemctl", "start", SOCKET, UNIT)
+
+
+class Elections(set[str]):
+    """The clusters whose leader this run is replacing. The change of their other hosts does not begin meanwhile."""
+
+
+def must_hand_over(view: View, node: str | None) -> bool:
+    """Return True if a node leads its swarm, and the other managers can elect a leader without it."""
+    own = view.node(node)
+    return bool(own and own.leader and len(view.managers) > 2 and may_restart(view.managers, view.reachable, own.id))
+
+
+@contextmanager
+def keeping_others_in_service(ctx: Context, cluster: str, leader: str) -> Iterator[None]:
+    """Let the hosts that are being changed return before an election. A drained host cannot return without a leader."""
+    elections = ctx.shared(Elections)
+    members = {host.name for host in ctx.fleet.hosts.values() if host.cluster == cluster}
+    others = members - {leader, *ctx.slots.reinstalling.copy()}
+
+    def probe() -> bool | Pending:
+        away = ctx.slots.changing(others)
+        return Pending(f"not yet: {', '.join(away)}", last=False) if away else True
+
+    elections.add(cluster)
+    try:
+        deadline = ctx.run.deadline(_RETURN_SECONDS)
+        wait_until("the other hosts are in service", probe, deadline=deadline, interval=0.5, host=leader)
+        yield
+    finally:
+        elections.discard(cluster)
 
 
 def hand_over(
@@ -43,7 +76,7 @@ def hand_over(
     :raises ClusterError: no other manager was elected in time.
     """
     own = view.node(health.node)
-    if not (own and own.leader and len(view.managers) > 2 and may_restart(view.managers, view.reachable, own.id)):
+    if not (own and must_hand_over(view, health.node)):
         return None
     ssh, limits = health.ssh(), ctx.fleet.deadlines
     host = ssh.access.host

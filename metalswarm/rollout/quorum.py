@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from metalswarm.cluster.rollout_state.slots import Neighbours
 from metalswarm.cluster.rollout_state.trials import Layer
+from metalswarm.rollout.handover import Elections
 from metalswarm.rollout.node import RolledNode
 from metalswarm.rollout.note import read_drain
 from metalswarm.rollout.slots import read_neighbours
@@ -34,6 +35,8 @@ class Quorum:
         if not self.health.in_swarm:
             # A reboot stops its Consul agent too.
             return (self.health.blocks_consul() if self.node.layer is Layer.SYSTEM else None) or Neighbours()
+        if election := self._election():
+            return election
         with self.health.manager() as found:
             if found is None:
                 return self._without_manager()
@@ -42,7 +45,11 @@ class Quorum:
                 return Pending("it has left the swarm that had removed it")
             self._silent_since, self.leaderless = None, False
             neighbours = read_neighbours(self.ctx, self.host, *found)
-        return self._before_leader(neighbours) or self.health.blocks_quorum(found[1]) or neighbours
+        return self._before_leader(neighbours) or self.health.blocks_quorum(found[1]) or self._election() or neighbours
+
+    def _election(self) -> Pending | None:
+        is_due = self.health.cluster in self.ctx.shared(Elections)
+        return Pending("the swarm elects a new leader first") if is_due else None
 
     def _before_leader(self, neighbours: Neighbours) -> Pending | None:
         """Return the managers that may restart before this one, which leads the swarm."""
