@@ -84,4 +84,3 @@ SyslogLevel=notice
 LogLevelMax=notice
 """,
 }
-TIMERS = tuple(name for name in UNITS if name.endswith(".timer"))

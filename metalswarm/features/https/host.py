@@ -14,14 +14,16 @@ from metalswarm.features.contract import OnHost
 from metalswarm.features.demotion import postpone_until_demotion
 from metalswarm.features.https.client import lego_path, missing_programs, provide_lego, remove_other_downloads
 from metalswarm.features.https.credentials import read_variables, with_method
-from metalswarm.features.https.files import COMMAND, HOME, PROGRAM, PROXY_FILES, SETTINGS, TIMERS, UNITS
+from metalswarm.features.https.files import COMMAND, HOME, PROGRAM, PROXY_FILES, SETTINGS, UNITS
 from metalswarm.features.https.managers import usable_managers
-from metalswarm.features.https.plan import FEATURE, State
+from metalswarm.features.https.plan import FEATURE
 from metalswarm.features.https.program.settings import DNS_VARIABLES, Settings
 from metalswarm.features.https.spec import HttpsRole
+from metalswarm.features.timers.host import install_timers, read_timer
+from metalswarm.features.timers.plan import TimerState
 from metalswarm.host.connection import connect
 from metalswarm.host.script import HostScript
-from metalswarm.host.service import UNIT_FOLDER, ensure_active, ensure_units, observe_units, remove_unit
+from metalswarm.host.service import remove_unit
 from metalswarm.parallel import in_parallel
 from metalswarm.pki.secrets import derive
 from metalswarm.settings.secrets.credentials import Credentials
@@ -42,21 +44,14 @@ class Unprepared:
     errors: dict[str, HostError] = field(default_factory=dict)
 
 
-class Host(OnHost[HttpsRole, State]):
-    def observe(self) -> State:
+class Host(OnHost[HttpsRole, TimerState]):
+    def observe(self) -> TimerState:
         if self.spec is None:
             is_left = self.change.expected and self.ssh.read(COMMAND.installed) is not None
-            return State.INSTALLED if is_left else State.MISSING
-        wanted = self._files(self.spec) | {f"{UNIT_FOLDER}/{name}": text for name, text in UNITS.items()}
-        contents = self.ssh.read_all(*wanted)
-        if not any(contents):
-            return State.MISSING
-        if contents != [text.encode() for text in wanted.values()]:
-            return State.OTHER_FILES
-        if missing_programs(self.ssh, self.spec):
-            return State.NO_PROGRAM
-        units = observe_units(self.ssh, *TIMERS).values()
-        return State.INSTALLED if all(unit.up and unit.enabled for unit in units) else State.STOPPED
+            return TimerState.RUNNING if is_left else TimerState.MISSING
+        state = read_timer(self.ssh, UNITS, self._files(self.spec))
+        has_files = state in (TimerState.RUNNING, TimerState.STOPPED)
+        return TimerState.NO_PROGRAM if has_files and missing_programs(self.ssh, self.spec) else state
 
     @classmethod
     def before_update(cls, ctx: Context, old: Fleet, erased: Collection[str]) -> None:
@@ -108,9 +103,7 @@ class Host(OnHost[HttpsRole, State]):
         ssh.run(["install", "-d", "-m", "700", HOME, PROXY_DIRECTORY])
         modes = {COMMAND.installed: 0o755}
         files = [File(path, text, modes.get(path, 0o600)) for path, text in self._files(role).items()]
-        ensure_units(ssh, UNITS, files, enabled=TIMERS)
-        for unit in TIMERS:
-            ensure_active(ssh, unit, deadline=self._deadline(), restarted=True)
+        install_timers(ssh, UNITS, files, self._deadline(), restarted=True)
         remove_other_downloads(ssh, role)
 
     def _remove(self) -> None:

@@ -4,28 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
-from enum import StrEnum
 from urllib.parse import urlsplit
 
 from metalswarm.actions import Line
-from metalswarm.cluster.verdict import Difference
-from metalswarm.features.contract import Feature, Plan
 from metalswarm.features.https.files import COMMAND, PROGRAM, PROXY_FILES, UNITS
 from metalswarm.features.https.spec import NAME, HttpsRole
+from metalswarm.features.timers.plan import TimerFeature
 from metalswarm.host.script import revision_of
 
 
-class State(StrEnum):
-    MISSING = "is missing"
-    OTHER_FILES = "has other files"
-    NO_PROGRAM = "lacks lego, openssl or python3"
-    STOPPED = "is stopped or disabled"
-    INSTALLED = "is installed"
-
-
-class Https(Feature[HttpsRole, State]):
+class Https(TimerFeature[HttpsRole]):
     name = NAME
-    removable = True
+    noun = "certificate service"
     spec_type = HttpsRole
     revision = revision_of(COMMAND.text, *PROGRAM.values(), *PROXY_FILES.values(), *UNITS.values())
 
@@ -45,10 +35,6 @@ class Https(Feature[HttpsRole, State]):
         elif replace(old, proxies=new.proxies) == new:
             changes.append("the list of HTTPS proxies is updated")
         return Line("; ".join(changes) or f"the renewal of HTTPS certificates from {issuer} is updated")
-
-    def plan(self, spec: HttpsRole | None, seen: State) -> Plan:
-        wanted = State.INSTALLED if spec else State.MISSING
-        return Plan(() if seen is wanted else (Difference(NAME, f"its certificate service {seen}"),))
 
 
 def _method_changes(old: HttpsRole, new: HttpsRole) -> Iterator[str]:

@@ -105,7 +105,7 @@ def observe(ctx: Context, view: ClusterView) -> ClusterJobs | None:
 
 
 def _check_timer(ssh: Ssh) -> Problem | None:
-    state = read_timer(ssh, PROGRAM, PROGRAM.sources)
+    state = read_timer(ssh, PROGRAM.units, PROGRAM.sources)
     if state is TimerState.RUNNING:
         return None
     return Problem(f"{ssh.access.host}: the timer for scheduled jobs {state}", "run `pulumi up --refresh`")

@@ -1,1 +1,1 @@
-"""The common parts of the features `schedules` and `notify`, which are Python programs that a timer starts."""
+"""The common parts of the features `https`, `schedules` and `notify`: Python programs that a timer starts."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import ClassVar
 
 from metalswarm.advice import Problem, on_host
@@ -13,10 +13,11 @@ from metalswarm.features.demotion import postpone_until_demotion
 from metalswarm.features.timers.files import TimerProgram
 from metalswarm.features.timers.plan import TimerState
 from metalswarm.host.package_managers import packages_of
-from metalswarm.host.service import UNIT_FOLDER, ensure_active, ensure_units, observe_unit, remove_unit
+from metalswarm.host.service import UNIT_FOLDER, ensure_active, ensure_units, observe_unit, observe_units, remove_unit
 from metalswarm.parallel import in_parallel
 from metalswarm.ssh.session import File, Ssh
 from metalswarm.volumes.stock.copies import connect, off_limits
+from metalswarm.wait import Deadline
 
 
 class TimerOnHost(OnHost[Spec, TimerState]):
@@ -28,7 +29,7 @@ class TimerOnHost(OnHost[Spec, TimerState]):
     def observe(self) -> TimerState:
         if self.spec is None and not self.change.expected:
             return TimerState.MISSING
-        return read_timer(self.ssh, self.program, self.files())
+        return read_timer(self.ssh, self.program.units, self.files())
 
     def prepare(self) -> None:
         if self.spec:
@@ -40,7 +41,7 @@ class TimerOnHost(OnHost[Spec, TimerState]):
         return ""
 
     def after_demotion(self) -> None:
-        if read_timer(self.ssh, self.program, self.files()) is not TimerState.MISSING:
+        if read_timer(self.ssh, self.program.units, self.files()) is not TimerState.MISSING:
             self._change_timer()
 
     def _served_manager(self) -> bool:
@@ -50,8 +51,7 @@ class TimerOnHost(OnHost[Spec, TimerState]):
         ssh, program, deadline = self.ssh, self.program, self.ctx.run.deadline(self.ctx.fleet.deadlines.ready)
         if self.spec:
             files = [File(path, text, 0o600) for path, text in self.files().items()]
-            ensure_units(ssh, program.units, files, enabled=[f"{program.unit}.timer"])
-            ensure_active(ssh, f"{program.unit}.timer", deadline=deadline)
+            install_timers(ssh, program.units, files, deadline)
         else:
             remove_unit(ssh, *program.units, deadline=deadline)
             ssh.run(["rm", "-rf", "--", program.folder])
@@ -63,15 +63,27 @@ def install_python(ctx: Context, ssh: Ssh) -> None:
         packages.ensure(name, "*", ctx.run.deadline(ctx.fleet.deadlines.packages), pin=False)
 
 
-def read_timer(ssh: Ssh, program: TimerProgram, files: Mapping[str, str]) -> TimerState:
-    wanted = {**files, **{f"{UNIT_FOLDER}/{name}": text for name, text in program.units.items()}}
+def install_timers(
+    ssh: Ssh, units: Mapping[str, str], files: Sequence[File], deadline: Deadline, *, restarted: bool = False
+) -> None:
+    ensure_units(ssh, units, files, enabled=_timers(units))
+    for timer in _timers(units):
+        ensure_active(ssh, timer, deadline=deadline, restarted=restarted)
+
+
+def read_timer(ssh: Ssh, units: Mapping[str, str], files: Mapping[str, str]) -> TimerState:
+    wanted = {**files, **{f"{UNIT_FOLDER}/{name}": text for name, text in units.items()}}
     contents = ssh.read_all(*wanted)
     if not any(contents):
         return TimerState.MISSING
     if contents != [text.encode() for text in wanted.values()]:
         return TimerState.OTHER_FILES
-    timer = observe_unit(ssh, f"{program.unit}.timer")
-    return TimerState.RUNNING if timer.up and timer.enabled else TimerState.STOPPED
+    timers = observe_units(ssh, *_timers(units)).values()
+    return TimerState.RUNNING if all(timer.up and timer.enabled for timer in timers) else TimerState.STOPPED
+
+
+def _timers(units: Iterable[str]) -> list[str]:
+    return [name for name in units if name.endswith(".timer")]
 
 
 def check_timers(
