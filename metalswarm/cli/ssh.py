@@ -45,6 +45,7 @@ def ssh(
 
     OpenSSH connects with the stack's user, key, jump host and pinned host key. It exits with the command's code.
     """
+    from metalswarm.host.connection import connect
     from metalswarm.project.stack import Stack, open_context
     from metalswarm.settings.access import with_port
     from metalswarm.settings.validate import known_names
@@ -57,7 +58,7 @@ def ssh(
     fleet, credentials = open_hosts(stack)
     (name,) = known_names("HOST", [host], {**fleet.hosts, **fleet.unmanaged}, "host in the inventory")
     with open_context(fleet, credentials, run, Stack(stack)) as ctx:
-        session = ctx.ssh.connect(ctx.access(name), deadline=run.deadline(min(_CONNECT_SECONDS, fleet.deadlines.ssh)))
+        session = connect(ctx, name, min(_CONNECT_SECONDS, fleet.deadlines.ssh))
         if words and not forward:
             raise typer.Exit(run_attached(ctx, session, " ".join(words), ["-tt"] if tty else []))
         with openssh(session.access, credentials, session.host_key) as client:

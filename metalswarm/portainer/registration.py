@@ -8,6 +8,7 @@ from metalswarm.compose.generated.portainer import AGENTS
 from metalswarm.context import Context
 from metalswarm.docker.api import EngineSilent, EngineUnready
 from metalswarm.errors import ClusterError
+from metalswarm.host.connection import connect
 from metalswarm.portainer.api import Environment, PortainerApi, PortainerRefused, PortainerSilent, open_api
 from metalswarm.portainer.console import console_url
 from metalswarm.settings.spec import ClusterSpec, PortainerSpec
@@ -38,7 +39,7 @@ def register(ctx: Context, cluster: str) -> None:
         ctx.run.progress(f"{wanted.host}: on hold ({hold}), so Portainer's registrations were not checked")
         return
     deadline = ctx.run.deadline(ctx.fleet.deadlines.manager)
-    with open_api(ctx.ssh.connect(ctx.access(wanted.host), deadline=deadline)) as api:
+    with open_api(connect(ctx, wanted.host, ctx.fleet.deadlines.manager)) as api:
         version = wait_until(
             "Portainer answers", api.version, deadline=deadline, host=wanted.host, passing=(PortainerSilent,)
         )

@@ -12,6 +12,7 @@ from metalswarm.consul.connect import leader_api
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError
+from metalswarm.host.connection import connect
 from metalswarm.parallel import in_parallel
 from metalswarm.pki.secrets import fingerprint
 from metalswarm.ssh.session import Ssh
@@ -294,9 +295,7 @@ class _Move:
 
         def one(host: str) -> None:
             try:
-                deadline = self._ctx.run.deadline(_LOOK_SECONDS)
-                ssh = self._ctx.ssh.connect(self._ctx.access(host), deadline=deadline)
-                nodes = self._through(ssh, enter)
+                nodes = self._through(connect(self._ctx, host, _LOOK_SECONDS), enter)
             except (HostError, ClusterError) as error:
                 self._failures[host] = error.what
                 return
