@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
 from pathlib import PurePosixPath
 
@@ -9,14 +10,13 @@ from metalswarm.advice import on_host
 from metalswarm.context import Context
 from metalswarm.docker import spec as paths
 from metalswarm.docker.image_disk import place_images
-from metalswarm.docker.modules import ensure_modules
-from metalswarm.docker.recommended import ensure_recommended
 from metalswarm.docker.repository import PACKAGE, ensure_repository
 from metalswarm.docker.spec import TLS_PORT, EngineSpec
 from metalswarm.docker.store import ImageStore, chosen_store, major_version
-from metalswarm.errors import PlanRefused
+from metalswarm.errors import HostError, HostFault, PlanRefused
+from metalswarm.host.facts import read_release
 from metalswarm.host.package_managers import Apt, Dnf, packages_of
-from metalswarm.host.packages import WouldRemove
+from metalswarm.host.packages import Packages, WouldRemove
 from metalswarm.host.service import restart
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Deadline
@@ -162,3 +162,57 @@ def renew_runtime(ssh: Ssh, deadline: Deadline) -> None:
     if ssh.script(_REPLACED).stdout:
         deadline.run.progress(f"{ssh.access.host}: restarting containerd, which was upgraded")
         restart(ssh, "containerd.service", deadline=deadline)
+
+
+_EXTRA = "kernel-modules-extra"
+# From release 10, the RHEL family has the modules for iptables and bridges in that package (docker-ce-packaging#1340).
+_SPLIT = re.compile(r"(almalinux|centos|rhel|rocky)-[1-9]\d")
+# Prints the running kernel if it lacks them.
+_LACKING = "modinfo xt_addrtype >/dev/null 2>&1 || uname -r"
+
+
+def ensure_modules(ssh: Ssh, packages: Packages, deadline: Deadline) -> None:
+    """Install the modules that Docker Engine needs, for the running kernel and a newer one that waits for a reboot.
+
+    :raises HostError: NOT_READY: no package source has them for such a kernel.
+    """
+    if not _SPLIT.match(read_release(ssh).release) or not (kernel := ssh.script(_LACKING).stdout.strip()):
+        return
+    host, running = ssh.access.host, kernel.rpartition(".")[0]
+    # The running kernel is last, so that the next run finds it lacking after an interruption.
+    wanted = [*dict.fromkeys([packages.installed("kernel-core") or running, running])]
+    packages.wait_free(deadline)
+    offered = packages.available(_EXTRA, deadline)
+    if missing := [version for version in wanted if version not in offered]:
+        raise HostError(
+            f"Docker Engine needs {_EXTRA}, and no package source has it for the kernel {' and '.join(missing)}",
+            fault=HostFault.NOT_READY,
+            host=host,
+            seen=", ".join(offered[:10]) or "no such package",
+            next_step=f"run {on_host(host, f'dnf -y install {_EXTRA} && dnf -y upgrade kernel-core && reboot')}, "
+            "which restarts the host with the newest kernel",
+        )
+    for version in wanted:
+        packages.install(_EXTRA, version, deadline, downgrade=False)
+
+
+_WITHOUT = {
+    "ca-certificates": "Docker cannot verify the certificates of public registries",
+    "apparmor": "containers run without an AppArmor profile",
+}
+# Docker's own test for AppArmor, except for its parser. Source: containerd, pkg/apparmor (hostSupports).
+_HAS_APPARMOR = "[ -d /sys/kernel/security/apparmor ] && grep -q Y /sys/module/apparmor/parameters/enabled"
+
+
+def ensure_recommended(ssh: Ssh, apt: Apt, deadline: Deadline) -> None:
+    """Install the packages that Docker only recommends, and that a new engine looks for at its start.
+
+    Like apt, continue without a package that no source offers.
+    """
+    for name, consequence in _WITHOUT.items():
+        if apt.installed(name) or (name == "apparmor" and ssh.script(_HAS_APPARMOR, check=False).rc):
+            continue
+        if apt.available(name, deadline):
+            apt.ensure(name, "*", deadline, pin=False)
+        else:
+            deadline.run.progress(f"{ssh.access.host}: warning: no package source has {name}, so {consequence}")

@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from contextlib import nullcontext
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass, field
 from importlib import import_module
 from typing import Any
 
 from metalswarm.cluster.verdict import Difference, describe_differences
 from metalswarm.context import Context
-from metalswarm.errors import SILENT, BmcError, HostError, PlanRefused
+from metalswarm.errors import SILENT, BmcError, HostError, MetalError, PlanRefused
 from metalswarm.features import NAMES
 from metalswarm.features.contract import OnHost, Plan
-from metalswarm.features.first_host import FirstHost
 from metalswarm.features.plan import Changes
+from metalswarm.locks import cluster_lock
 from metalswarm.settings.access import Access
 from metalswarm.wait import LOOK_SECONDS
 
@@ -111,3 +111,37 @@ def _plan_or_warn(step: OnHost[Any, Any], warn: Callable[[str], None]) -> Plan:
             raise
         warn(f"{step.host}: {step.change.feature.name} was not checked: {error.brief}")
         return Plan()
+
+
+class FirstHost:
+    """The trials of one run: one host first, without a drain.
+
+    Hosts wait only for one that is being changed, so any parallelism is enough. A failed trial rolls back, so later
+    runs need no record of it.
+    """
+
+    def __init__(self) -> None:
+        self._proven: set[tuple[str, str]] = set()
+        self._failed: dict[str, str] = {}
+
+    @contextmanager
+    def trial(self, step: OnHost[Any, Any]) -> Iterator[None]:
+        """Run the block alone, unless its edit has worked on another host. After a failure, refuse to run it."""
+        ctx, name = step.ctx, step.change.feature.name
+        edit, deadline = (name, step.change.feature.edit(step.spec)), ctx.run.deadline(ctx.fleet.deadlines.job)
+        with ExitStack() as alone:
+            alone.enter_context(cluster_lock(name, ctx.fleet.owner, host=step.host, deadline=deadline))
+            if first := self._failed.get(name):
+                raise MetalError(
+                    f"its {name} is not changed, because the change failed on {first}",
+                    host=step.host,
+                    next_step=f"follow the advice for {first}",
+                )
+            if edit in self._proven:
+                alone.close()
+            try:
+                yield
+            except BaseException:
+                self._failed.setdefault(name, step.host)
+                raise
+            self._proven.add(edit)

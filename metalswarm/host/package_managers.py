@@ -9,7 +9,6 @@ from metalswarm.advice import on_host
 from metalswarm.errors import HostError, HostFault
 from metalswarm.host.facts import Facts, Release, read_release
 from metalswarm.host.packages import Packages, attempt, choose, unstoppable
-from metalswarm.host.rpm_version import older_version, version_key
 from metalswarm.script_files import read_script
 from metalswarm.ssh.process import Completed
 from metalswarm.ssh.session import Ssh
@@ -389,3 +388,32 @@ def packages_of(ssh: Ssh, facts: Facts | Release | None = None) -> Packages:
         seen=facts.release,
         next_step="install a system with apt or dnf, which erases the disks",
     )
+
+
+def older_version(left: str, right: str) -> bool:
+    """Compare two versions by rpm's rules: epoch, version, release, each by runs of digits and letters."""
+    return version_key(left) < version_key(right)
+
+
+def version_key(text: str) -> tuple[int, list[tuple[int, int, str]], list[tuple[int, int, str]]]:
+    epoch, _, rest = text.rpartition(":")
+    version, _, release = rest.partition("-")
+    return int(epoch or 0), _segments(version), _segments(release)
+
+
+def _segments(text: str) -> list[tuple[int, int, str]]:
+    """Split a version for sorting: `~` before the end, the end before `^`, letters before digits."""
+    segments: list[tuple[int, int, str]] = []
+    run = ""
+    for sign in [*text, ""]:
+        if run and (not sign or sign.isdigit() != run.isdigit() or not sign.isalnum()):
+            segments.append((4, int(run), "") if run.isdigit() else (3, 0, run))
+            run = ""
+        if sign == "~":
+            segments.append((0, 0, ""))
+        elif sign == "^":
+            segments.append((2, 0, ""))
+        elif sign.isalnum():
+            run += sign
+    # The end of a shorter version sorts after `~` and before everything else.
+    return [*segments, (1, 0, "")]

@@ -23,7 +23,7 @@ from tests.lab.stack import LabStack
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
 COVERS = (
-    "metalswarm/docker/recommended.py",
+    "metalswarm/docker/package.py",
     "metalswarm/host/download_tools.py",
     "metalswarm/ssh/blocked_login.py",
     "metalswarm/swarm/network/mtu.py",

@@ -26,7 +26,6 @@ from metalswarm.bmc.ipmi.commands import (
     spell_guid,
 )
 from metalswarm.bmc.ipmi.connection import IpmiConnection
-from metalswarm.bmc.ipmi.identify import set_identify
 from metalswarm.bmc.ipmi.mailbox import read_mailbox, write_mailbox
 from metalswarm.bmc.power import RETRY, Outcome, switch_cycle, switch_off, switch_on
 from metalswarm.bmc.quirks import Device, Treatment, manufacturer_name, treatment_of
@@ -327,3 +326,27 @@ def _next_step(seen: BootDevice, wanted: BootDevice) -> str:
         "set `hosts.{host}.boot_mode: uefi` in the stack file, because this BMC keeps the UEFI flag. The machine's "
         f"power was not changed. For a legacy boot, set it in the machine's firmware, then {AGAIN}"
     )
+
+
+_CHASSIS, _IDENTIFY = 0x00, 0x04
+# The longest time that every BMC takes. Lighting the LED without an end is optional.
+_IDENTIFY_SECONDS = 255
+
+
+def set_identify(connection: IpmiConnection, *, on: bool) -> None:
+    """Light the identify LED for four minutes, or turn it off (IPMI 2.0, section 28.5).
+
+    :raises BmcError: COMMAND: the BMC refuses it.
+    """
+    what = "Chassis Identify"
+    reply = connection.request(Request(_CHASSIS, _IDENTIFY, bytes((_IDENTIFY_SECONDS if on else 0,))), what)
+    if reply.code:
+        raise failure(
+            connection.address,
+            BmcFault.COMMAND,
+            "refuses to switch the identify LED",
+            tried=[what],
+            seen=describe(reply.code),
+            code=reply.code,
+            next_step=advice("switch the LED on the BMC's web page {page}", connection.address),
+        )

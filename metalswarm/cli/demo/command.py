@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import os
+import re
 import shlex
 import shutil
 import sys
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from functools import partial
 from pathlib import Path
 from typing import NoReturn
@@ -17,7 +18,6 @@ from lab.api import Lab
 from lab.install import docker_cli
 from lab.register import other_lab
 from metalswarm.cli.demo.environment import CHECKOUT, Demo
-from metalswarm.cli.demo.progress import shorten
 from metalswarm.project.locks import left_locks
 from metalswarm.project.process import run
 from metalswarm.wait import Run
@@ -166,3 +166,34 @@ def _fail(step: str, cause: str, next_step: str) -> NoReturn:
 def _root_only() -> None:
     if os.geteuid() != 0:
         _fail("starting the demo", "virtual servers need network namespaces and mounts", "`sudo -E make demo`")
+
+
+_STAGES = {
+    "HostReady": "system installed and reachable",
+    "DockerEngine": "Docker Engine running",
+    "ConsulMember": "registered in Consul",
+    "SwarmNode": "joined the swarm",
+    "ManagerNode": "StackEngine running",
+    "DockerStacks": "Docker stacks deployed",
+}
+_DONE = re.compile(r"/metalswarm:(\w+) (\S+) (created|updated|deleted)\b")
+_SHOWN_SECTIONS = ("Resources:", "Duration:")
+# After a destroy, Pulumi counts the resources of the program as unchanged, and advises to remove the stack.
+_MISLEADING = re.compile(r"unchanged|\bstack\b")
+
+
+def shorten(lines: Iterable[str]) -> Iterator[str]:
+    """Shorten the output of `pulumi up` to one line for each host and stage, then Pulumi's result."""
+    seen = set()
+    verb, result = "", False
+    for line in lines:
+        if line.startswith(("Updating", "Destroying")):
+            verb = line.split()[0]
+        if verb and line.startswith(_SHOWN_SECTIONS):
+            result = True
+        if result and line.strip() and not (verb == "Destroying" and _MISLEADING.search(line)):
+            yield line.rstrip()
+        elif (done := _DONE.search(line)) and done[1] in _STAGES and done[0] not in seen:
+            seen.add(done[0])
+            kind, name, action = done.groups()
+            yield f"{name}: {_STAGES[kind] if action == 'created' else f'{kind} {action}'}"

@@ -2,34 +2,37 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Sequence
 from contextlib import ExitStack
 from functools import partial
+from urllib.parse import urlsplit
 
+from metalswarm.advice import on_host
 from metalswarm.cluster.verdict import Difference
 from metalswarm.context import Context
 from metalswarm.docker.data import data_folder
-from metalswarm.errors import HostError
-from metalswarm.features.backups.foreign import foreign_repository
+from metalswarm.errors import HostError, HostFault
 from metalswarm.features.backups.guard import guard_host, guard_silent_keeper, guard_update
 from metalswarm.features.backups.history import CONFIG, FORMER_LOGIN, LOGIN, UNFILLED, History, histories
 from metalswarm.features.backups.login import read_login
 from metalswarm.features.backups.peers import Erasures
 from metalswarm.features.backups.plan import gets_history
-from metalswarm.features.backups.programs import install_programs
 from metalswarm.features.backups.reach import prove_reach
 from metalswarm.features.backups.roles import is_in_service
 from metalswarm.features.backups.scripts import SCRIPTS
 from metalswarm.features.backups.staging import files_of, passwords_of, staged
 from metalswarm.features.contract import OnHost
+from metalswarm.host.package_managers import packages_of
 from metalswarm.host.script import HostScript
 from metalswarm.locks import cluster_lock
 from metalswarm.settings.access import Access
 from metalswarm.settings.sections.volume_backups import BackupRole
 from metalswarm.settings.spec import DATA_ROOT, Fleet
-from metalswarm.ssh.session import File
-from metalswarm.volumes.backups.backup_paths import FOLDER, SCRIPT
+from metalswarm.ssh.session import File, Ssh
+from metalswarm.volumes.backups.backup_paths import FOLDER, REPOSITORY, SCRIPT
 from metalswarm.volumes.backups.repositories import BACKUP, read_log
+from metalswarm.wait import Deadline
 
 _UNVERIFIED = f"{FOLDER}/unverified"
 _FOREIGN = "the repository has another password"
@@ -183,3 +186,53 @@ class Host(OnHost[BackupRole, Sequence[Difference]]):
     def _run(self, verb: str, *arguments: str) -> None:
         what, seconds = f"cannot {verb} its volume backups", self.ctx.fleet.deadlines.job
         BACKUP.run(self.ssh, verb, *arguments, what=what, next_step=read_log(self.host), timeout=seconds)
+
+
+def foreign_repository(fleet: Fleet, role: BackupRole, host: str) -> HostError:
+    """Advise a repository of its own. Deleting this one, or sharing its password, could harm its owner."""
+    url, cluster = role.settings.url, fleet.clusters[role.cluster].name
+    if url:
+        own = _url_beside(url, f"{fleet.owner.rpartition('/')[2]}-{role.cluster}")
+        cure = f"set `clusters.{cluster}.backup.volumes.to: {own}` in the stack file, or another unused URL"
+    else:
+        cure = f"run {on_host(host, f'mv -T --backup=numbered {REPOSITORY} {REPOSITORY}.former')}, which keeps it"
+    return HostError(
+        f"the backup repository at {url or REPOSITORY} belongs to another stack or cluster, and was not changed",
+        fault=HostFault.COMMAND,
+        host=host,
+        seen=f"it exists, and the password from the seed and the id of {cluster} does not open it",
+        next_step=f"{cure}. Only if {cluster} replaces a lost cluster and needs its backups, add that cluster's "
+        "password as RESTIC_PASSWORD=... to the secret that `backup.volumes.credentials` names",
+    )
+
+
+def _url_beside(url: str, name: str) -> str:
+    has_path = urlsplit("//" + url.partition("//")[2]).path.strip("/")
+    return f"{url.rstrip('/')}-{name}" if has_path else url + name
+
+
+# restic for the format of the repository, rclone for `--cache-objects`.
+_OLDEST = {"restic": (0, 14), "rclone": (1, 54)}
+
+
+def install_programs(ssh: Ssh, deadline: Deadline, *, keeps: bool) -> None:
+    """Install the missing programs, and refuse those that are too old."""
+    names = ("restic", "rsync", "tar", *(["rclone"] if keeps else []))
+    for name in ssh.script('for name; do command -v "$name" >/dev/null || echo "$name"; done', *names).stdout.split():
+        packages_of(ssh).ensure(name, "*", deadline, pin=False)
+    for name in names:
+        if name in _OLDEST:
+            check_version(ssh.access.host, name, ssh.run([name, "version"]).stdout)
+
+
+def check_version(host: str, program: str, output: str) -> None:
+    version = output.strip().partition("\n")[0]
+    major, minor = _OLDEST[program]
+    if tuple(map(int, re.findall(r"\d+", version)[:2])) < (major, minor):
+        raise HostError(
+            f"volume backups need {program} {major}.{minor} or newer",
+            fault=HostFault.NOT_READY,
+            host=host,
+            seen=version,
+            next_step=f"install a newer {program} as /usr/local/bin/{program}",
+        )

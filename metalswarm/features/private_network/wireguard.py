@@ -1,13 +1,19 @@
-"""The configuration of WireGuard on a host. No I/O."""
+"""The configuration of WireGuard on a host, with keys that are derived from the seed. No I/O."""
 
 from __future__ import annotations
 
 import hashlib
+from base64 import b64encode
 from collections.abc import Iterable, Iterator
+from functools import cache
+
+from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from metalswarm.features.private_network.files import Installed
-from metalswarm.features.private_network.keys import private_key, public_key
 from metalswarm.features.private_network.spec import Peer, TunnelSpec, digest
+from metalswarm.masking import keep_secrets
+from metalswarm.pki.secrets import derive
 from metalswarm.settings.access import with_port
 
 # Every host sends them, because the configuration does not say which one is behind NAT.
@@ -52,3 +58,24 @@ def compare(seed: bytes, spec: TunnelSpec, installed: Installed) -> Iterator[str
 def _parse_peer(line: str) -> tuple[Peer, str]:
     host, key, allowed, endpoint = (*line.split(), "", "", "")[:4]
     return Peer(host, allowed.removesuffix("/32"), endpoint.rpartition(":")[0].strip("[]")), key
+
+
+def private_key(seed: bytes, cluster: str, peer: Peer) -> str:
+    key = b64encode(_derive(seed, cluster, peer)).decode()
+    keep_secrets({key: "wireguard-key"})
+    return key
+
+
+@cache
+def public_key(seed: bytes, cluster: str, peer: Peer) -> str:
+    key = X25519PrivateKey.from_private_bytes(_derive(seed, cluster, peer)).public_key()
+    return b64encode(key.public_bytes(Encoding.Raw, PublicFormat.Raw)).decode()
+
+
+def _derive(seed: bytes, cluster: str, peer: Peer) -> bytes:
+    """Return the raw key. It differs for a server that takes over only the name or the address of another one."""
+    key = bytearray(derive(seed, cluster, "wireguard", peer.host, peer.outer))
+    # Clamped as in RFC 7748, so that `wg` shows the same text that is masked.
+    key[0] &= 248
+    key[31] = key[31] & 127 | 64
+    return bytes(key)

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from metalswarm.docker import recommended
+from metalswarm.docker import package
 from metalswarm.wait import Run
 from tests.unit.host.replay import Replay
 
@@ -17,14 +17,14 @@ def ensure(folder, monkeypatch, *, enabled, present=(), offered=BOTH):
         (folder / "kernel/security/apparmor").mkdir(parents=True)
         (folder / "module/apparmor/parameters").mkdir(parents=True)
         (folder / "module/apparmor/parameters/enabled").write_text(f"{enabled}\n")
-    monkeypatch.setattr(recommended, "_HAS_APPARMOR", recommended._HAS_APPARMOR.replace("/sys/", f"{folder}/"))
+    monkeypatch.setattr(package, "_HAS_APPARMOR", package._HAS_APPARMOR.replace("/sys/", f"{folder}/"))
     installed, told = [], []
     apt = SimpleNamespace(
         installed=lambda name: name in present,
         available=lambda name, _: name in offered,
         ensure=lambda name, *_, pin: installed.append(name),
     )
-    recommended.ensure_recommended(Replay(folder).ssh, apt, Run(progress=told.append).deadline(60))
+    package.ensure_recommended(Replay(folder).ssh, apt, Run(progress=told.append).deadline(60))
     return tuple(installed), told
 
 

@@ -9,7 +9,7 @@ import pytest
 
 from metalswarm.errors import HostError
 from metalswarm.features.backups.history_plan import lacking, plan_fill
-from metalswarm.features.backups.programs import check_version
+from metalswarm.features.backups.host import check_version
 from metalswarm.features.backups.status import compare_backups
 from metalswarm.runtime.server.unfinished import Unfinished
 from metalswarm.settings.models.feature_ports import FeaturePort, feature_ports

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from metalswarm.errors import HostError, HostFault, InputError, PlanRefused
-from metalswarm.features.backups.foreign import foreign_repository
+from metalswarm.features.backups.host import foreign_repository
 from metalswarm.features.backups.plan import FEATURE
 from metalswarm.features.backups.status import ClusterBackups, compare_backups
 from metalswarm.runtime.server.unfinished import Unfinished

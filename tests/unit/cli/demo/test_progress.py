@@ -1,4 +1,4 @@
-from metalswarm.cli.demo.progress import shorten
+from metalswarm.cli.demo.command import shorten
 
 OUTPUT = """\
 Previewing update (dev):
