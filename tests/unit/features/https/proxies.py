@@ -96,8 +96,16 @@ class Swarm(socketserver.ThreadingUnixStreamServer):
         self.proxy_log = home / "traefik.log"
         command = proxy_service(HttpsSpec("", options=options))["command"]
         with running(self.proxy_log, traefik(), *command) as self.proxy_process:
-            wait_for("Traefik listens", lambda: listens(address, 443))
+            wait_for("Traefik serves TLS", lambda: _serves_tls(address))
             yield
+
+
+def _serves_tls(address: str) -> bool:
+    """Traefik listens before it has loaded its first configuration, and closes each connection until then."""
+    try:
+        return bool(ssl.get_server_certificate((address, 443), timeout=5))
+    except OSError:
+        return False
 
 
 class _Application(BaseHTTPRequestHandler):
