@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 import subprocess
 from pathlib import Path
@@ -14,19 +15,42 @@ from tests.package import build, copy_sources, install, make_environment
 
 pytestmark = pytest.mark.engine
 
+OLDER, NEWER = "1001.0", "1002.0"
+
 
 @pytest.fixture(scope="module")
 def wheels(tmp_path_factory: pytest.TempPathFactory) -> list[Path]:
     """Give the packages of two versions."""
     sources = copy_sources(tmp_path_factory.mktemp("sources"))
-    return [build("wheel", sources, version=version) for version in ("1001.0", "1002.0")]
+    return [build("wheel", sources, version=version) for version in (OLDER, NEWER)]
+
+
+@pytest.fixture(scope="module")
+def folder(tmp_path_factory: pytest.TempPathFactory, wheels: list[Path]) -> Path:
+    """Give the path of each test's project. Beside it are copies of its environment, before and after an upgrade.
+
+    An installation compiles every module, and an environment works only at the path where it was made.
+    """
+    folder = tmp_path_factory.mktemp("installed") / "metalswarm"
+    make_environment(folder / ".venv", wheels[0])
+    shutil.copytree(folder / ".venv", folder.with_name(OLDER), symlinks=True)
+    install(wheels[1], folder / ".venv")
+    (folder / ".venv").rename(folder.with_name(NEWER))
+    return folder
+
+
+def use_version(folder: Path, version: str) -> None:
+    if (folder / ".venv").exists():
+        shutil.rmtree(folder / ".venv")
+    shutil.copytree(folder.with_name(version), folder / ".venv", symlinks=True, copy_function=os.link)
 
 
 @pytest.fixture
-def team(tmp_path: Path, pulumi_bin: Path, wheels: list[Path]) -> Project:
+def team(folder: Path, pulumi_bin: Path) -> Project:
     """Give an empty folder whose environment has the older package."""
-    team = Project(tmp_path / "metalswarm", pulumi_bin, name="metalswarm")
-    make_environment(team.folder / ".venv", wheels[0])
+    team = Project(folder, pulumi_bin, name="metalswarm")
+    shutil.rmtree(folder)
+    use_version(folder, OLDER)
     team.environment |= {"PYTHONPATH": "", "PULUMI_CONTINUE_ON_ERROR": "true", "PULUMI_RUN_PROGRAM": "true"}
     return team
 
@@ -67,17 +91,15 @@ def test_pulumi_install_makes_the_environment_of_a_clone(team: Project) -> None:
 
 
 @pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name)
-def test_the_move_from_a_checkout_and_an_upgrade_change_only_scripts(
-    team: Project, wheels: list[Path], release: Path
-) -> None:
+def test_the_move_from_a_checkout_and_an_upgrade_change_only_scripts(team: Project, release: Path) -> None:
     team.environment |= secrets_of(release)
     metalswarm(team, "init", "n1=127.0.9.1,bmc=none")
     copy_settings(release, team.folder)
     team.state.mkdir()
     team.run("stack", "init", "dev").expect()
     team.run("stack", "import", "--stack", "dev", "--file", str(release / "dev.json")).expect()
-    for version, wheel in zip(("1001.0", "1002.0"), wheels, strict=True):
-        install(wheel, team.folder / ".venv")
+    for version in (OLDER, NEWER):
+        use_version(team.folder, version)
         assert metalswarm(team, "--version") == f"metalswarm {version}\n"
         assert_only_new_scripts(team.preview().expect())
 

@@ -15,12 +15,16 @@ from tests.package import build, copy_sources
 pytestmark = pytest.mark.engine
 
 
+@pytest.fixture(scope="module")
+def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return build("wheel", copy_sources(tmp_path_factory.mktemp("sources")))
+
+
 @pytest.fixture
-def team(tmp_path: Path, pulumi_bin: Path) -> Project:
+def team(tmp_path: Path, pulumi_bin: Path, wheel: Path) -> Project:
     """Give a repository with a new stack and the files of `metalswarm init --ci`."""
     team = Project(tmp_path / "team", pulumi_bin, name="team", stack="prod")
     team.state.mkdir(parents=True)
-    wheel = build("wheel", copy_sources(tmp_path / "sources"))
     (team.folder / "requirements.txt").write_text(f"metalswarm @ {wheel.as_uri()}\n")
     init = [sys.executable, "-m", "metalswarm.cli.main", "init", "n1=127.0.9.1,bmc=none", "--ci"]
     subprocess.run(init, cwd=team.folder, env=team.variables, check=True)
@@ -59,18 +63,19 @@ def expect_plan(job: subprocess.Popen[str]) -> None:
     assert (job.returncode, "### Plan of `prod`" in output) == (0, True), output
 
 
-def test_jobs_share_an_environment_that_is_made_once_and_whole(team: Project, tmp_path: Path) -> None:
+def test_jobs_share_an_environment_that_is_made_once_and_whole(team: Project, wheel: Path, tmp_path: Path) -> None:
     for job in [start(team, "first"), start(team, "second")]:
         expect_plan(job)
     (environment,) = (tmp_path / "kept").glob("python-*")
     assert (tmp_path / "first" / ".venv").resolve() == (tmp_path / "second" / ".venv").resolve() == environment
 
-    (wheel,) = (tmp_path / "sources" / "dist").iterdir()
     hidden = wheel.rename(wheel.with_suffix(".hidden"))
-    expect_plan(start(team, "third"))
+    try:
+        expect_plan(start(team, "third"))
+    finally:
+        hidden.rename(wheel)
 
     # As after a job that was killed while it installed the packages.
-    hidden.rename(wheel)
     (environment / "complete").unlink()
     (environment / "bin" / "metalswarm").unlink()
     expect_plan(start(team, "fourth"))

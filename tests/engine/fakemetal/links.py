@@ -6,6 +6,7 @@ Imported by the program, so that its resources name these classes, and with them
 from __future__ import annotations
 
 import os
+import sys
 from importlib import import_module
 from pathlib import Path
 from typing import Any
@@ -87,6 +88,20 @@ consul_member.ConsulMemberProvider = ConsulMember
 swarm_node.SwarmNodeProvider = SwarmNode
 manager_node.ManagerNodeProvider = ManagerNode
 
-# The program only names these classes; it would load all clients of the metal for nothing.
+
+def _wire_before_operations() -> None:
+    """Replace the clients when the provider loads them. A preview would import all of them for nothing."""
+    load_clients = process.load_clients
+
+    def load_wired(*module: str) -> None:
+        load_clients("tests.engine.fakemetal.wiring")
+        load_clients(*module)
+
+    process.load_clients = load_wired
+    if "metalswarm.runtime.provider.acts" in sys.modules:  # an operation has begun
+        import_module("tests.engine.fakemetal.wiring")
+
+
+# The program only names these classes.
 if process.session.is_ours():
-    import_module("tests.engine.fakemetal.wiring")
+    _wire_before_operations()

@@ -8,7 +8,15 @@ from tests.engine.project import CHECKOUT, Project
 
 __all__ = ["create_stack"]
 
-_ENTRY = "from tests.engine.fakemetal.links import name_program\n\nname_program()\n"
+_ENTRY = """\
+from metalswarm.runtime.program.provider_start import start_provider
+
+start_provider()  # before the slow imports, as in a real program
+
+from tests.engine.fakemetal.links import name_program
+
+name_program()
+"""
 
 
 def create_stack(folder: Path, pulumi: Path, name: str = "dev", virtualenv: Path = Project.virtualenv) -> Project:
