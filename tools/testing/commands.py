@@ -30,11 +30,11 @@ _RESULTS = ROOT / ".metalswarm" / "results"
 _DURATIONS = ROOT / "tests" / "durations.json"
 _PYTEST = (PYTHON, "-m", "pytest", "-q")
 _UNIT = ("tests/unit", "tests/simulator")
-_MODEL = (
-    "tests/simulator",
-    *(f"tests/unit/{name}" for name in ("cluster", "components", "features", "providers", "rollout", "settings")),
-)
-"""About half the time of the quick tests in `_UNIT`."""
+_UNIT_JOBS = {
+    "process tests": ("cli", "discover", "host", "machine", "netboot", "project", "tools"),
+    "model tests": ("cluster", "components", "features", "providers", "rollout", "settings"),
+}
+"""Directories of `tests/unit` whose quick tests have their own job. With workers, each would collect all modules."""
 _BMC = "tests/bmc"
 _UNKNOWN = 240.0
 _MODERN = ("dockerd", "uutils")
@@ -144,14 +144,23 @@ def _prepared(run: Run, jobs: Sequence[Job]) -> bool:
 
 def _quick(run: Run) -> None:
     if _prepared(run, preparation(lab=False)):
-        lint = _check("lint", ["make", "--no-print-directory", "lint"])
-        engine = _check("main engine tests", [*_PYTEST, "--suite=quick", "tests/engine"])
-        # Two jobs instead of two workers, each of which would compile and collect all modules.
-        model = _check("simulator and model tests", [*_PYTEST, "--suite=quick", *_MODEL])
-        others = ["tests/unit", *(f"--ignore={path}" for path in _MODEL)]
-        unit = _check("unit tests", [*_PYTEST, "--suite=quick", *others])
-        # The BMC tests mostly wait, so they run beside the others from the start.
-        run.check([model, unit, engine, _unit("BMC tests", "quick", 3, _BMC), lint], lanes=4)
+        run.check(_quick_checks(), lanes=4)
+
+
+def _quick_checks() -> list[Check]:
+    """Return the jobs that mostly wait first and the short ones last, so that no processor is idle at the end."""
+    parts = {job: [f"tests/unit/{name}" for name in names] for job, names in _UNIT_JOBS.items()}
+    selections = {
+        **parts,
+        "simulator tests": ["tests/simulator"],
+        "unit tests": ["tests/unit", *(f"--ignore={path}" for paths in parts.values() for path in paths)],
+        "main engine tests": ["tests/engine"],
+    }
+    return [
+        _unit("BMC tests", "quick", 3, _BMC),
+        *(_check(job, [*_PYTEST, "--suite=quick", *paths]) for job, paths in selections.items()),
+        _check("lint", ["make", "--no-print-directory", "lint"]),
+    ]
 
 
 def _integration(run: Run) -> None:
@@ -167,7 +176,7 @@ def _integration(run: Run) -> None:
         # More workers than CPUs, because many of these tests wait for timeouts.
         run.check([_unit("tests with other programs", "integration", 4, *_UNIT, _BMC), go], lanes=2)
         checks = [_of_group(group) for group in _groups(run, "integration", "tests/engine", "tests/lab")]
-        run.check(sorted(checks, key=lambda check: -check.seconds), lanes=2)
+        run.check(sorted(checks, key=lambda check: -check.seconds), lanes=2, fills=True)
 
 
 def _long(run: Run, folder: str | None, minutes: float | None, since: float | None) -> None:
