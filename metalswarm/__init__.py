@@ -35,4 +35,5 @@ if not TYPE_CHECKING:
     __getattr__ = _component
 
 if any(word.endswith("pulumi-language-python-exec") for word in sys.orig_argv):
+    import_module("metalswarm.runtime.garbage").collect_rarely()
     import_module("metalswarm.runtime.program.emptied").refuse_emptied_program()

@@ -9,17 +9,30 @@ from functools import cache
 from typing import Any
 
 from metalswarm.errors import SettingsError
+from metalswarm.runtime.command import cli_process
 from metalswarm.runtime.command.pulumi_cli import ask_pulumi
-from metalswarm.runtime.command.selected import RUN, full_name
+from metalswarm.runtime.command.selected import RUN, full_name, stack_of_command
 from metalswarm.settings.secrets.saved_secrets import has_secrets, revealed
 
-__all__ = ["read_revealed_state", "read_state"]
+__all__ = ["read_ahead", "read_revealed_state", "read_state"]
 
 _LOCK = threading.Lock()
 
 
+def read_ahead() -> None:
+    """Begin to export the state of the running command. :func:`read_state` returns it, or reports the failure."""
+
+    def export() -> None:
+        with _LOCK:
+            if name := stack_of_command():
+                _export(name.rpartition("/")[2])
+
+    if cli_process.find_cli():
+        threading.Thread(target=export, name="state-export", daemon=True).start()
+
+
 def read_state(owner: str) -> dict[str, Any]:
-    """Return the output of `pulumi stack export`, as it was at the first call in this process.
+    """Return the output of `pulumi stack export`, which runs once in this process.
 
     :param owner: `project/stack`.
     :raises SettingsError: it cannot be read.

@@ -20,7 +20,7 @@ from metalswarm.errors import SettingsError
 from metalswarm.runtime.command import cli_process
 from metalswarm.runtime.command.pulumi_cli import ask_pulumi
 
-__all__ = ["RUN", "for_stack", "full_name"]
+__all__ = ["RUN", "for_stack", "full_name", "stack_of_command"]
 
 _SECONDS = 20
 
@@ -59,10 +59,15 @@ def full_name(stack: str) -> str:
 
     :raises SettingsError: it is unknown. Another organisation may have a stack of the same name.
     """
-    name = (_typed() or _selected()) if cli_process.find_cli() else ""
+    name = stack_of_command()
     if name.rpartition("/")[2] != stack:
         raise SettingsError([f"stack {stack}: its organisation is unknown, because the Pulumi command cannot be read"])
     return name
+
+
+def stack_of_command() -> str:
+    """Return the stack that the Pulumi command names, or else the selected one. Empty if it is unknown."""
+    return (_typed() or _selected()) if cli_process.find_cli() else ""
 
 
 def _typed() -> str:

@@ -12,8 +12,8 @@ LAST_PLANS = "pulumi-python:index:lastPlans"
 """Token of the function that tells how the Docker stacks of an `owner` and `cluster` were last deployed."""
 
 LOAD = "pulumi-python:index:load"
-"""Token of the function that a program calls first. It watches the program's `lock`. While the program starts, it reads
-the state of `owner`. Unless this is a `preview`, it also imports the modules for a look at the living clusters.
+"""Token of the function that a program calls first. It watches the program's `lock`. Unless this is a `preview`, it
+imports the modules for a look at the living clusters of `owner`, while the program starts.
 """
 
 SECRECY = "pulumi-python:index:secrecy"

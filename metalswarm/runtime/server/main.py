@@ -12,9 +12,7 @@ import runpy
 import sys
 from collections.abc import Mapping, Sequence
 from concurrent.futures import Executor, ThreadPoolExecutor
-from contextlib import suppress
 from pathlib import Path
-from threading import Thread
 from typing import Any
 
 import grpc
@@ -24,7 +22,6 @@ from metalswarm.compose.history import only_remembered
 from metalswarm.errors import PlanRefused, SettingsError
 from metalswarm.logs.debug_log import start_debug_log
 from metalswarm.runtime.command.saved_plans import read_last_plans
-from metalswarm.runtime.command.saved_state import read_state
 from metalswarm.runtime.command.selected import RUN
 from metalswarm.runtime.provider.destroying import look_at_clusters
 from metalswarm.runtime.provider.presence import follow_program
@@ -79,15 +76,10 @@ def _contents(given: Mapping[str, Any]) -> dict[str, Any]:
 def _load(given: Mapping[str, Any]) -> dict[str, Any]:
     RUN.stack = str(given["owner"]).rpartition("/")[2]
     follow_program(process.session, Path(given["lock"]))
-    Thread(target=_read_ahead, args=[str(given["owner"])], daemon=True).start()
     if not given["preview"]:
         process.load_clients("metalswarm.swarm.contents")
+        process.load_clients("metalswarm.settings.load")
     return {}
-
-
-def _read_ahead(owner: str) -> None:
-    with suppress(SettingsError):  # the summary reports it
-        read_state(owner)
 
 
 def _last_plans(given: Mapping[str, Any]) -> dict[str, Any]:
