@@ -36,6 +36,8 @@ _UNIT_JOBS = {
 }
 """Directories of `tests/unit` whose quick tests have their own job. With workers, each would collect all modules."""
 _BMC = "tests/bmc"
+_BMC_WORKERS = 8
+"""The quick BMC tests wait for timeouts nearly all the time."""
 _UNKNOWN = 240.0
 _MODERN = ("dockerd", "uutils")
 """Builds for modern hosts. They would use up most of a time budget."""
@@ -157,7 +159,7 @@ def _quick_checks() -> list[Check]:
         "main engine tests": ["tests/engine"],
     }
     return [
-        _unit("BMC tests", "quick", 3, _BMC),
+        _unit("BMC tests", "quick", _BMC_WORKERS, _BMC),
         *(_check(job, [*_PYTEST, "--suite=quick", *paths]) for job, paths in selections.items()),
         _check("lint", ["make", "--no-print-directory", "lint"]),
     ]
@@ -174,7 +176,8 @@ def _integration(run: Run) -> None:
         variables = go_variables(ROOT / "lab/stackengine") | flags
         go = Check("Go tests", ["go", "-C", "lab/stackengine", "test", "./..."], 20, environment=variables)
         # More workers than CPUs, because many of these tests wait for timeouts.
-        run.check([_unit("tests with other programs", "integration", 4, *_UNIT, _BMC), go], lanes=2)
+        programs = _unit("tests with other programs", "integration", 4, *_UNIT)
+        run.check([programs, _unit("BMC tests with other programs", "integration", 2, _BMC), go], lanes=2)
         checks = [_of_group(group) for group in _groups(run, "integration", "tests/engine", "tests/lab")]
         run.check(sorted(checks, key=lambda check: -check.seconds), lanes=2, fills=True)
 
