@@ -7,7 +7,7 @@ TOOLS := $(PYTHON) -m tools
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help venv test test-integration test-long test-full test-lab test-histories lint docs demo demo-metal demo-down bench bench-ansible bench-bmc bench-daily bench-floating bench-https bench-lifecycle bench-netboot bench-release bench-scale bench-simulated bench-volumes lock
+.PHONY: help venv test test-integration test-long test-full test-lab test-histories lint docs demo demo-metal demo-down bench bench-ansible bench-bmc bench-daily bench-failures bench-floating bench-https bench-lifecycle bench-netboot bench-release bench-scale bench-simulated bench-volumes lock
 
 help:  ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -91,11 +91,12 @@ bench-scale: venv  ## measure stacks of hundreds of hosts into docs/benchmarks.m
 bench-simulated: venv  ## count the calls for 50 and 500 simulated hosts into docs/benchmarks.md
 	@$(VENV)/python -m bench.simulated
 
-bench-floating: venv  ## measure a floating address after a power cut into docs/benchmarks.md (as root)
-	@$(VENV)/python -m bench.floating
+bench-failures: venv  ## measure the downtime and lost writes of each failure into docs/failures/downtime.md (as root)
+	@$(VENV)/python -m bench.failures $(EVENTS)
 
-bench-https: venv  ## measure the tutorial's site after a power cut into docs/benchmarks.md (as root)
-	@$(VENV)/python -m bench.https
+bench-floating: bench-failures  ## another name of bench-failures
+
+bench-https: bench-failures  ## another name of bench-failures
 
 bench-volumes: venv  ## measure the downtime of a volume move into docs/benchmarks.md (as root)
 	@$(VENV)/python -m bench.volumes

@@ -93,6 +93,7 @@ nav:
       - operations/leave.md
   - Failures:
       - failures/recovery.md
+      - failures/downtime.md
       - failures/lost-state.md
       - failures/replace-dead-host.md
       - failures/repair-server.md

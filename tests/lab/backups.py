@@ -37,3 +37,14 @@ def latest(stack):
     """Return the time of the last backup in `metalswarm status`."""
     volumes = json.loads(stack.metalswarm("status", "--json", "--stack", "dev", timeout=400).stdout)["volumes"]
     return next(one for one in volumes if one["name"] == VOLUME)["backup"]["time"]
+
+
+def sftp_server(stack, host):
+    address = stack.address(host)
+    key = stack.ssh(
+        host,
+        """useradd -m -p '*' box; su box -c 'ssh-keygen -q -t ed25519 -N "" -f ~/.ssh/key'
+        cd /home/box/.ssh; cp key.pub authorized_keys; cat key""",
+    )
+    host_key = stack.ssh(host, "cut -d ' ' -f -2 /etc/ssh/ssh_host_ed25519_key.pub")
+    return {"to": f"sftp://box@{address}//home/box/blue", "host_key": host_key}, key, 22

@@ -296,11 +296,11 @@ class LabStack:
             for node in nodes
         }
 
-    def consul(self, path: str, *, host: str = "n1", token: str | None = None) -> Any:
+    def consul(self, path: str, *, host: str = "n1", token: str | None = None, method: str = "GET") -> Any:
         """Request a path from the Consul agent of a host; the token is passed by standard input."""
         token = token or self._secrets().management_token
-        ca = "--cacert /etc/consul.d/tls/ca.pem"
-        done = self._curl(host, f"{ca} https://localhost:8501{path}", f'header = "X-Consul-Token: {token}"')
+        options = f"--request {method} --cacert /etc/consul.d/tls/ca.pem"
+        done = self._curl(host, f"{options} https://localhost:8501{path}", f'header = "X-Consul-Token: {token}"')
         return json.loads(done)
 
     def consul_all(self, paths: list[str], *, host: str, token: str) -> list[Any]:

@@ -9,7 +9,7 @@ import subprocess
 import pytest
 import yaml
 
-from tests.lab.backups import HOME, PAUSED, REPOSITORY, backup_stack, configure, latest, says
+from tests.lab.backups import HOME, PAUSED, REPOSITORY, backup_stack, configure, latest, says, sftp_server
 from tests.lab.database import DB, VOLUME, Database
 from tests.lab.fleets import reinstall
 from tests.lab.labs import small_lab
@@ -195,11 +195,12 @@ class TestKeeper:
         assert self.saved(db)
 
 
-def rest_server(stack, address):
+def rest_server(stack, host):
+    address = stack.address(host)
     digest = f"$(printf %s '{PASSWORD}' | openssl sha1 -binary | base64)"
-    stack.ssh("n2", "apt-get update -qq && apt-get install -qy --no-install-recommends restic-rest-server")
+    stack.ssh(host, "apt-get update -qq && apt-get install -qy --no-install-recommends restic-rest-server")
     certificate = stack.ssh(
-        "n2",
+        host,
         f"""set -e; mkdir -p /srv/rest; cd /srv/rest; echo "blue:{{SHA}}{digest}" >.htpasswd
         openssl req -x509 -newkey ed25519 -noenc -subj /CN=rest -addext subjectAltName=IP:{address} \
             -keyout private_key -out public_key
@@ -209,23 +210,14 @@ def rest_server(stack, address):
     return {"to": f"rest:https://{address}:8443/blue"}, login, 8443
 
 
-def sftp_server(stack, address):
-    key = stack.ssh(
-        "n2",
-        """useradd -m -p '*' box; su box -c 'ssh-keygen -q -t ed25519 -N "" -f ~/.ssh/key'
-        cd /home/box/.ssh; cp key.pub authorized_keys; cat key""",
-    )
-    host_key = stack.ssh("n2", "cut -d ' ' -f -2 /etc/ssh/ssh_host_ed25519_key.pub")
-    return {"to": f"sftp://box@{address}//home/box/blue", "host_key": host_key}, key, 22
-
-
-def s3_server(stack, address):
+def s3_server(stack, host):
+    address = stack.address(host)
     with seaweedfs().open("rb") as program:
-        subprocess.run([*stack._ssh_command("n2"), "install /dev/stdin /srv/weed"], stdin=program, check=True)
+        subprocess.run([*stack._ssh_command(host), "install /dev/stdin /srv/weed"], stdin=program, check=True)
     user = {"name": "blue", "credentials": [{"accessKey": "blue", "secretKey": PASSWORD}], "actions": ["Admin"]}
     options = f"-dir=/srv -ip={address} -master.volumeSizeLimitMB=16 -volume.max=50 -s3 -s3.config=/srv/s3.json"
     stack.ssh(
-        "n2", f"echo '{json.dumps({'identities': [user]})}' >/srv/s3.json; systemd-run /srv/weed server {options}"
+        host, f"echo '{json.dumps({'identities': [user]})}' >/srv/s3.json; systemd-run /srv/weed server {options}"
     )
     return {"to": f"s3:http://{address}:8333/blue"}, f"AWS_ACCESS_KEY_ID=blue\nAWS_SECRET_ACCESS_KEY={PASSWORD}", 8333
 
@@ -242,7 +234,7 @@ class TestUrls:
     @pytest.mark.parametrize("server", [rest_server, sftp_server, s3_server])
     def test_backup_restore_and_check(self, db, server):
         stack = db.stack
-        keys, stack.project.environment["METALSWARM_SECRET_BACKUP"], port = server(stack, stack.address("n2"))
+        keys, stack.project.environment["METALSWARM_SECRET_BACKUP"], port = server(stack, "n2")
         wait_for("the server listens", lambda: bool(stack.ssh("n2", f"ss -Hltn sport {port}")), seconds=120)
         configure(stack, **keys, credentials="backup", schedule="weekly")
         stack.up(timeout=1200).expect()

@@ -42,7 +42,7 @@ def production(pulumi_bin, tmp_path_factory):
         reinstall(lab, "n2")
         db = one_host(lab, pulumi_bin)
         stack = db.stack
-        keys, stack.project.environment["METALSWARM_SECRET_BACKUP"], _ = rest_server(stack, stack.address("n2"))
+        keys, stack.project.environment["METALSWARM_SECRET_BACKUP"], _ = rest_server(stack, "n2")
         configure(stack, **keys, credentials="backup", schedule="weekly")
         use_commit(stack, "9da3a9f7", tmp_path_factory.mktemp("release") / "0.5")
         stack.compares = False

@@ -10,8 +10,8 @@ import pytest
 
 from lab.bmc.client import PowerAct
 from tests.acme import Pebble
-from tests.lab.labs import host_identity, small_lab
-from tests.lab.replicated.site import CONTAINER, HOSTS, ReplicatedSite
+from tests.lab.labs import small_lab
+from tests.lab.replicated.site import HOSTS, ReplicatedSite
 from tests.lab.replicated.writers import Writes
 from tests.lab.stack import LabStack
 from tests.waiting import wait_for
@@ -35,7 +35,7 @@ def site(pulumi_bin: Path, compose_bin: Path, tmp_path_factory: pytest.TempPathF
 @pytest.fixture(scope="module")
 def writes(site: ReplicatedSite) -> Iterator[Writes]:
     with site.written_to() as writes:
-        await_writes(writes)
+        writes.await_more()
         yield writes
 
 
@@ -44,15 +44,10 @@ def no_write_is_lost(site: ReplicatedSite, writes: Writes) -> Iterator[None]:
     began = time.monotonic()
     yield
     site.await_whole()
-    await_writes(writes)
+    writes.await_more()
     acknowledged = {*writes.acknowledged.copy()}
     print(f"{len(writes.since(began))} writes, longest pause {writes.longest_pause(began):.1f} s")
     assert acknowledged <= site.notes()
-
-
-def await_writes(writes: Writes) -> None:
-    now = time.monotonic()
-    wait_for("the site accepts writes", lambda: len(writes.since(now)) >= 10, seconds=300, interval=1)
 
 
 def await_other_primary(site: ReplicatedSite, old: str) -> None:
@@ -76,7 +71,7 @@ def test_a_power_cut_of_the_primary(site: ReplicatedSite, writes: Writes) -> Non
     host.kill()
     try:
         await_other_primary(site, primary)
-        await_writes(writes)
+        writes.await_more()
     finally:
         host.power(PowerAct.ON)
         host.wait_for_ssh()
@@ -88,7 +83,7 @@ def test_a_partition_of_the_primary(site: ReplicatedSite, writes: Writes) -> Non
     host.unplug_network()
     try:
         await_other_primary(site, primary)
-        await_writes(writes)
+        writes.await_more()
     finally:
         host.plug_network()
         host.wait_for_ssh()
@@ -96,29 +91,25 @@ def test_a_partition_of_the_primary(site: ReplicatedSite, writes: Writes) -> Non
 
 @pytest.mark.usefixtures("no_write_is_lost")
 def test_a_rolling_reboot(site: ReplicatedSite) -> None:
-    before = identities(site, "boot id")
+    before = site.identities("boot id")
     site.stack.fleet["pools"]["core"]["reboot"] = "once"
     site.up().expect()
-    assert before.isdisjoint(identities(site, "boot id"))
+    assert before.isdisjoint(site.identities("boot id"))
 
 
 @pytest.mark.usefixtures("no_write_is_lost")
 def test_a_reinstall_of_all_three_hosts(site: ReplicatedSite) -> None:
     """They are the managers, so an update may reinstall only one of them."""
-    before = identities(site, "machine id")
+    before = site.identities("machine id")
     for host in HOSTS:
         site.stack.fleet.setdefault("hosts", {})[host] = {"generation": 2}
         site.up().expect()
-    assert before.isdisjoint(identities(site, "machine id"))
-
-
-def identities(site: ReplicatedSite, kind: str) -> set[str]:
-    return {host_identity(site.stack.lab, host)[kind] for host in HOSTS}
+    assert before.isdisjoint(site.identities("machine id"))
 
 
 def test_a_replica_that_stops_streaming_is_restarted(site: ReplicatedSite) -> None:
     replica = next(host for host in HOSTS if host != site.primary())
-    container = site.stack.ssh(replica, f"echo {CONTAINER}")
+    container = site.stack.ssh(replica, f"echo {site.container}")
     # This replica can store no more changes, but Patroni still answers.
     site.stack.ssh(replica, f"docker exec {container} chmod 0 /var/lib/postgresql/data/patroni/pg_wal")
     site.database("psql -c 'SELECT pg_switch_wal()'")
@@ -147,9 +138,9 @@ def test_a_dump_undoes_a_dropped_table_and_a_cut_dump_changes_nothing(site: Repl
 def test_the_dump_restores_a_database_whose_three_copies_are_lost(site: ReplicatedSite) -> None:
     stack, data = site.stack, "/var/lib/docker/volumes/cms_postgres/_data/patroni"
     for host in HOSTS:
-        stack.ssh(host, f"docker pause {CONTAINER}")
+        stack.ssh(host, f"docker pause {site.container}")
     for host in HOSTS:
-        stack.ssh(host, f"rm -r {data}; docker kill {CONTAINER}")
+        stack.ssh(host, f"rm -r {data}; docker kill {site.container}")
 
     stack.shell("metalswarm run -T postgres-dump cat /var/lib/postgresql/data/roles.sql >roles.sql")
 

@@ -11,48 +11,46 @@ from metalswarm.wait import Pending, Run, wait_until
 from tests.acme import visit
 from tests.engine.project import CHECKOUT
 from tests.lab.applications.sites import Sites
+from tests.lab.labs import host_identity
 from tests.lab.replicated.image import offer_postgres
 from tests.lab.replicated.writers import Writes, writing
 from tests.waiting import wait_for
 
 HOSTS = ("n1", "n2", "n3")
-CONTAINER = "$(docker ps -qf label=com.docker.swarm.service.name=cms_postgres)"
 _TIMEOUTS = '"OPTIONS": {"tcp_user_timeout": 5000, "keepalives_idle": 2, "keepalives_interval": 1},'
 
 
-class ReplicatedSite(Sites):
-    """The Docker stack `cms`, with the settings of docs/data/postgres.md."""
+def container_of(service: str) -> str:
+    """Return a word for a host's shell, which names the service's container."""
+    return f"$(docker ps -qf label=com.docker.swarm.service.name={service})"
 
-    def describe(self) -> None:
-        """Write the files and the settings, without an update."""
-        project = self.stack.project.folder
-        self.prepare()
+
+class ReplicatedDatabase(Sites):
+    """Three managers with HTTPS, and a Docker stack that includes the example."""
+
+    docker_stack = "cms"
+
+    def add_example(self) -> None:
         self.stack.fleet["clusters"]["blue"]["managers"] = [*HOSTS]
         self.add_https()
-        self.add("cms", ipvs=True)  # the example needs no virtual address
         offer_postgres(self.stack.lab.spec)
-        shutil.copytree(CHECKOUT / "examples/postgres", project / "postgres", dirs_exist_ok=True)
-        shutil.copy(Path(__file__).with_name("compose.yaml"), project / "cms")
-        self.edit("cms/mysite/settings/local.py", '"HOST": "db",', f'"HOST": "db", {_TIMEOUTS}')
-        self.edit("cms/mysite/settings/local.py", '"NAME": "postgres"', '"NAME": "wagtail"')
-        self.stacks["cms"] |= {"consul": ["postgres"], "environment": {"DB_NAME": "wagtail"}}
+        shutil.copytree(CHECKOUT / "examples/postgres", self.stack.project.folder / "postgres", dirs_exist_ok=True)
+        self.stacks[self.docker_stack]["consul"] = ["postgres"]
 
-    def written_to(self) -> AbstractContextManager[Writes]:
-        def send(host: str, text: str):
-            return visit(self.stack.address(host), "cms.test", self.pebble.root, f"/note?text={text}", timeout=10)
+    @property
+    def container(self) -> str:
+        return container_of(f"{self.docker_stack}_postgres")
 
-        return writing(send, HOSTS)
+    def identities(self, kind: str) -> set[str]:
+        return {host_identity(self.stack.lab, host)[kind] for host in HOSTS}
 
     def database(self, command: str, host: str = "n1", *, check: bool = True) -> str:
         """Run the example's command `database` in the replica on a host."""
-        return self.stack.ssh(host, f"docker exec {CONTAINER} database {command}", check=check)
-
-    def notes(self) -> set[str]:
-        return {*self.database("psql -Atc 'SELECT name FROM auth_group'").split()}
+        return self.stack.ssh(host, f"docker exec {self.container} database {command}", check=check)
 
     def members(self, host: str = "n1") -> dict[str, dict]:
         """Return Patroni's members by host; none while the replica on this host does not run."""
-        answer = self.stack.ssh(host, f"docker exec {CONTAINER} curl -s 127.0.0.1:8008/cluster", check=False)
+        answer = self.stack.ssh(host, f"docker exec {self.container} curl -s 127.0.0.1:8008/cluster", check=False)
         return {member["name"]: member for member in json.loads(answer or "{}").get("members", ())}
 
     def primary(self) -> str:
@@ -71,3 +69,27 @@ class ReplicatedSite(Sites):
 
         wait_for("two replicas stream", streaming, seconds=600, interval=3)
         wait_until("status is good", is_good, deadline=Run().deadline(300), interval=5)
+
+
+class ReplicatedSite(ReplicatedDatabase):
+    """The Docker stack `cms`, with the settings of docs/data/postgres.md."""
+
+    def describe(self) -> None:
+        """Write the files and the settings, without an update."""
+        project = self.stack.project.folder
+        self.prepare()
+        self.add("cms", ipvs=True)  # the example needs no virtual address
+        self.add_example()
+        shutil.copy(Path(__file__).with_name("compose.yaml"), project / "cms")
+        self.edit("cms/mysite/settings/local.py", '"HOST": "db",', f'"HOST": "db", {_TIMEOUTS}')
+        self.edit("cms/mysite/settings/local.py", '"NAME": "postgres"', '"NAME": "wagtail"')
+        self.stacks["cms"]["environment"] = {"DB_NAME": "wagtail"}
+
+    def written_to(self) -> AbstractContextManager[Writes]:
+        def send(host: str, text: str):
+            return visit(self.stack.address(host), "cms.test", self.pebble.root, f"/note?text={text}", timeout=10)
+
+        return writing(send, HOSTS)
+
+    def notes(self) -> set[str]:
+        return {*self.database("psql -Atc 'SELECT name FROM auth_group'").split()}

@@ -11,15 +11,24 @@ from dataclasses import dataclass, field
 from threading import Event, Thread
 
 from tests.acme import Page
+from tests.waiting import wait_for
 
 _PAUSE_SECONDS = 0.25
+_NUMBERS = itertools.count()
 
 
 @dataclass
 class Writes:
-    """:ivar acknowledged: the time of the answer, by the text that was written."""
+    """:ivar acknowledged: the time of the answer, by the text that was written.
+    :ivar failed: the errors of the other writes.
+    """
 
     acknowledged: dict[str, float] = field(default_factory=dict)
+    failed: list[str] = field(default_factory=list)
+
+    def await_more(self, count: int = 10) -> None:
+        now = time.monotonic()
+        wait_for("the site accepts writes", lambda: len(self.since(now)) >= count, seconds=300, interval=1)
 
     def since(self, start: float) -> list[float]:
         return sorted(at for at in self.acknowledged.copy().values() if at > start)
@@ -40,15 +49,17 @@ def writing(send: Callable[[str, str], Page], hosts: Sequence[str]) -> Iterator[
     writes, done = Writes(), Event()
 
     def write(host: str, text: str) -> None:
-        if not send(host, text).error:
+        if error := send(host, text).error:
+            writes.failed.append(error)
+        else:
             writes.acknowledged[text] = time.monotonic()
 
     def start_writes() -> None:
         with ThreadPoolExecutor(64) as threads:
-            for number, host in enumerate(itertools.cycle(hosts)):
+            for host in itertools.cycle(hosts):
                 if done.wait(_PAUSE_SECONDS):
                     return
-                threads.submit(write, host, f"note-{number}")
+                threads.submit(write, host, f"note-{next(_NUMBERS)}")
 
     starter = Thread(target=start_writes)
     starter.start()

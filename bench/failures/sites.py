@@ -1,0 +1,133 @@
+"""Two copies of Miniflux on three managers: one with a bound database, and one with `examples/postgres`."""
+
+from __future__ import annotations
+
+import shlex
+import shutil
+import ssl
+from functools import cached_property
+from typing import Any
+
+import httpx
+import yaml
+
+from lab.process import put_link
+from tests.acme import Page, trusting
+from tests.lab.backups import sftp_server
+from tests.lab.fleets import reinstall
+from tests.lab.floating import add_floating
+from tests.lab.replicated.site import HOSTS, ReplicatedDatabase, container_of
+from tests.lab.stand_ins import ensure_stand_in
+
+BOUND, REPLICATED = DATABASES = ("bound", "replicated")
+"""The names of the Docker stacks."""
+_BACKUP_HOST = "n4"
+_TOKEN = "tests-only-token"  # noqa: S105
+_ACCOUNT = (
+    "INSERT INTO users (username) VALUES ('writer');"
+    f"INSERT INTO api_keys (user_id, token, description) SELECT id, '{_TOKEN}', 'writer' FROM users"  # noqa: S608
+)
+_STATIC_PAGE = "/robots.txt"
+_TIMEOUT_SECONDS = 10
+
+
+class TwoSites(ReplicatedDatabase):
+    """Both sites meet each failure together, so that their figures come from the same moment."""
+
+    docker_stack = REPLICATED
+
+    def describe(self) -> None:
+        """Write the files and the settings, without an update."""
+        stack = self.stack
+        self.prepare()
+        stack.fleet["pools"]["core"]["hosts"] = [*HOSTS]
+        self.add("news", ipvs=True)
+        template = self.stacks.pop("news")
+        for name in DATABASES:
+            shutil.copytree(stack.project.folder / "news", stack.project.folder / name)
+            self.stacks[name] = template | {"files": f"{name}/compose.yaml", "secrets": {"DB_PASSWORD": "db"}}
+            self.write_compose(name)
+        self.add_example()
+        # The example's base image has taken the name `postgres` in the lab's mirror.
+        spec = stack.lab.spec
+        put_link(spec.directory / "mirror/images/library/plain-postgres", ensure_stand_in(spec, "postgres"))
+        if spec.own_kernel:  # dpkg is too slow there for the packages of the other features
+            stack.fleet["deadlines"] = {"swarm": "20m"}
+        else:
+            add_floating(stack)
+            self._add_backups()
+        for name in DATABASES:
+            self.pebble.point(f"{name}.test", self.addresses[0])
+
+    def _add_backups(self) -> None:
+        """Back up to a server that is not in the inventory. The schedule is slow, so that no pause is measured."""
+        stack = self.stack
+        del stack.inventory["hosts"][_BACKUP_HOST]
+        reinstall(stack.lab, _BACKUP_HOST)
+        keys, stack.project.environment["METALSWARM_SECRET_BACKUP"], _ = sftp_server(stack, _BACKUP_HOST)
+        stack.fleet["clusters"]["blue"]["backup"] = {"volumes": keys | {"credentials": "backup", "schedule": "weekly"}}
+
+    def write_compose(self, name: str, *, stopped: bool = False) -> None:
+        """Write a site's Compose file.
+
+        :param stopped: with no replicas of the application, so that it accepts no writes.
+        """
+        project = self.stack.project.folder
+        document = yaml.safe_load((project / "news/compose.yaml").read_text())
+        web = document["services"]["web"]
+        web["environment"]["DATABASE_URL"] += "&connect_timeout=2"
+        # With Miniflux's own check, Swarm would stop the application while its database is down.
+        check = f"wget -qO- 127.0.0.1:8080{_STATIC_PAGE}"
+        web["healthcheck"] = {"test": check, "interval": "30s", "start_period": "2m"}
+        web["deploy"] = {"replicas": 0 if stopped else 3, "labels": {"metalswarm.domain": f"{name}.test:8080"}}
+        if name == REPLICATED:
+            del document["services"]["db"], document["volumes"]
+            document["include"] = ["../postgres/compose.yaml"]
+        else:
+            document["services"]["db"] |= {"image": "plain-postgres:17", "deploy": {"endpoint_mode": "dnsrr"}}
+        (project / name / "compose.yaml").write_text(yaml.safe_dump(document))
+
+    def add_accounts(self) -> None:
+        """Give each site a user with an API key. A password would cost each write a bcrypt hash."""
+        image = f"$(docker inspect --format '{{{{.Image}}}}' {self.container})"
+        password = self.stack.project.environment["METALSWARM_SECRET_DB"]
+        for name in DATABASES:
+            client = f"docker run --rm --network container:{container_of(f'{name}_db')} -e PGPASSWORD={password}"
+            self.stack.ssh(self.home(), f"{client} {image} psql -h 127.0.0.1 -c {shlex.quote(_ACCOUNT)}")
+
+    def home(self) -> str:
+        """Return the host of the bound database."""
+        (task,) = self.tasks(f"{BOUND}_db").values()
+        return self.host_of(task)
+
+    @property
+    def addresses(self) -> list[str]:
+        """Where visitors arrive."""
+        floating = self.stack.fleet["clusters"]["blue"].get("floating")
+        return [floating["address"]] if floating else [*map(self.stack.address, HOSTS)]
+
+    def write(self, name: str, address: str, text: str) -> Page:
+        return self._send(name, address, "POST", "/v1/categories", json={"title": text})
+
+    def read_static_page(self, address: str, text: str) -> Page:
+        return self._send(REPLICATED, address, "GET", f"{_STATIC_PAGE}?{text}")
+
+    def stored(self, name: str) -> set[str]:
+        """Return the texts that a site has."""
+        answer = self.request(name, "GET", "/v1/categories", headers={"X-Auth-Token": _TOKEN})
+        return {category["title"] for category in answer.json()}
+
+    @cached_property
+    def _tls(self) -> ssl.SSLContext:
+        return trusting(self.pebble.root)
+
+    def _send(self, name: str, address: str, method: str, path: str, **body: Any) -> Page:
+        """Send one request on a new connection."""
+        domain = f"{name}.test"
+        headers = {"Host": domain, "X-Auth-Token": _TOKEN}
+        try:
+            with httpx.Client(verify=self._tls, headers=headers, timeout=_TIMEOUT_SECONDS, trust_env=False) as client:
+                answer = client.request(method, f"https://{address}{path}", extensions={"sni_hostname": domain}, **body)
+            return Page(answer.raise_for_status().text)
+        except httpx.HTTPError as error:
+            return Page(error=repr(error))
