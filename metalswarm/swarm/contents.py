@@ -8,11 +8,12 @@ from typing import Any
 
 from metalswarm.cluster.dissolving import SwarmContents
 from metalswarm.cluster.timer_records import is_record
+from metalswarm.compose.syntax.names import HTTPS
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import Cancelled, MetalError
 from metalswarm.swarm.managers import ReachableManagers
-from metalswarm.swarm.spec import OWNER_LABEL
+from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
 
 __all__ = ["is_empty", "observe_contents"]
 
@@ -32,9 +33,17 @@ def observe_contents(ctx: Context) -> dict[str, SwarmContents]:
     return found
 
 
-def is_empty(api: DockerApi) -> bool:
-    """Return True if the swarm has no services, secrets or configs."""
-    return not any(_read(api, "").names.values())
+def is_empty(api: DockerApi, *, has_proxy: bool = False) -> bool:
+    """Return True if the swarm has no services, secrets or configs.
+
+    :param has_proxy: the cluster has `https`. Its proxy does not count, because every update can create it again.
+    """
+    entries = (*api.services(), *api.secrets(), *(config for config in api.configs() if not is_record(config)))
+    return all(has_proxy and _is_of_proxy(entry) for entry in entries)
+
+
+def _is_of_proxy(entry: Mapping[str, Any]) -> bool:
+    return bool(_owner(entry)) and entry["Spec"]["Labels"].get(NAMESPACE) == HTTPS
 
 
 def _read(api: DockerApi, owner: str) -> SwarmContents:

@@ -380,7 +380,7 @@ def _key_file(archive: bytes) -> bytes:
 def refuse_living_swarm(ctx: Context, cluster: str, host: str) -> None:
     """Refuse a restore on `host` while the swarm may have a leader."""
     with ReachableManagers(ctx, cluster).open(None) as found:
-        if found is not None and not _is_new(*found, host):
+        if found is not None and not _is_new(*found, host, ctx.fleet.clusters[cluster]):
             raise PlanRefused(
                 f"the swarm {found[1].swarm} of {cluster} has a leader, so a restore would create a second swarm",
                 host=found[0].host,
@@ -391,9 +391,9 @@ def refuse_living_swarm(ctx: Context, cluster: str, host: str) -> None:
         refuse_second_swarm(_voter(ctx, cluster, name) for name in others)
 
 
-def _is_new(api: DockerApi, view: View, host: str) -> bool:
+def _is_new(api: DockerApi, view: View, host: str, spec: ClusterSpec) -> bool:
     """Return True for a swarm that was created for the restore: nothing is lost with it."""
-    return [node.is_of(host) for node in view.nodes] == [True] and is_empty(api)
+    return [node.is_of(host) for node in view.nodes] == [True] and is_empty(api, has_proxy=bool(spec.https))
 
 
 def open_backup(ctx: Context, cluster: str, sealed: bytes, kind: BackupKind, *, host: str = "") -> bytes:

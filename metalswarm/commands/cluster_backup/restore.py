@@ -128,7 +128,7 @@ def _refuse_unprepared(ctx: Context, cluster: str, host: str) -> None:
     if host in spec.managers and _connect(ctx, ctx.fleet.hosts[host]):
         return
     with ReachableManagers(ctx, cluster).open(None) as found:
-        if found and not (len(found[1].nodes) == 1 and is_empty(found[0])):
+        if found and not (len(found[1].nodes) == 1 and is_empty(found[0], has_proxy=bool(spec.https))):
             return
     raise PlanRefused(
         f"the swarm can be restored only on {host}, where its backup was taken",
