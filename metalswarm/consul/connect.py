@@ -32,6 +32,10 @@ __all__ = [
 _LOOK_SECONDS = 8.0
 
 
+class _LastServer(dict[str, str]):
+    """The server that has answered last in this run, by cluster. A dead server then delays only one search."""
+
+
 def reachable_hosts(ctx: Context, names: Collection[str], *, without: str = "") -> list[str]:
     """Return the names that are in the inventory and neither on hold nor lost."""
     known = [(name, ctx.fleet.facts(name)) for name in names if name != without]
@@ -80,13 +84,15 @@ def find_leader(ctx: Context, spec: MemberSpec, *, without: str = "", deadline: 
     names = dialable_servers(ctx, spec, without=without) or reachable_hosts(
         ctx, cluster.hosts if cluster else (), without=without
     )
-    for name in names:
+    last = ctx.shared(_LastServer)
+    for name in sorted(names, key=lambda name: name != last.get(spec.cluster)):
         # An agent that is being installed does not answer yet, and its own operation reports a failure.
         explained = not ctx.slots.is_under_way(name)
         try:
             with member_api(ctx, spec, name, deadline=deadline.look(_LOOK_SECONDS), explained=explained) as api:
                 if api.leader():
                     _ask_leader(api)
+                    last[spec.cluster] = name
                     return name
                 failures.append(f"{name}: no leader")
         except (HostError, ClusterError) as error:

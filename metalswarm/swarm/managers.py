@@ -32,6 +32,10 @@ _CALL_SECONDS = 10.0
 _SILENT_SECONDS = 20.0
 
 
+class _LastManager(dict[str, str]):
+    """The wanted manager that has answered last in this run, by cluster. A dead manager then delays only one search."""
+
+
 class ReachableManagers:
     """Search for a manager that answers. Use one object for one operation in one thread.
 
@@ -46,12 +50,14 @@ class ReachableManagers:
         self, ctx: Context, cluster: str, *, host: str = "", access: Access | None = None, peers: tuple[str, ...] = ()
     ) -> None:
         self._ctx = ctx
+        self._cluster = cluster
         self._host = host
         self._access = access
         self._spec = spec = ctx.fleet.clusters.get(cluster)
         names = dict.fromkeys((*(spec.hosts if spec else ()), *peers))
         self._names = [name for name in names if name != host]
         self._wanted = {*(spec.managers if spec else ())} - {host}
+        self._has_found = False
         self._silent: dict[str, float] = {}
         self._failures: dict[str, str] = {}
         self.seen = "no host was asked yet"
@@ -89,6 +95,9 @@ class ReachableManagers:
         :param briefly: ask only these hosts, with a short timeout. A late engine is not skipped afterwards.
         """
         answers: list[str] = []
+        last = self._ctx.shared(_LastManager)
+        if not self._has_found:
+            self._names.sort(key=lambda name: name != last.get(self._cluster))
         for name in self._order():
             access = self._access if name == self._host else self._access_of(name)
             if access is None or (briefly and name not in briefly):
@@ -114,6 +123,9 @@ class ReachableManagers:
                     continue
                 # Ask this host first next time, because its connection works.
                 self._names.sort(key=name.__ne__)
+                self._has_found = True
+                if name in self._wanted:
+                    last[self._cluster] = name
                 yield api, view
                 return
         # For hosts that were skipped, report their last failure.

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from contextlib import AbstractContextManager, nullcontext
+from functools import cache
+from operator import call
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -103,12 +105,16 @@ def test_a_server_that_lost_sight_of_the_leader_is_passed_over(tmp_path: Path, m
     def member_api(
         ctx: object, spec: MemberSpec, host: str, *, deadline: Deadline, explained: bool
     ) -> AbstractContextManager[ConsulApi]:
+        asked.append(host)
         client = httpx.Client(transport=httpx.MockTransport(answer), base_url=f"https://{host}")
         return nullcontext(ConsulApi(host, client))
 
+    asked: list[str] = []
     monkeypatch.setattr(connect, "member_api", member_api)
     wanted = document()
     wanted["clusters"]["blue"]["managers"] = wanted["pools"]["core"]["hosts"] = ["n1", "n2", "n5"]
-    ctx: Any = SimpleNamespace(fleet=small_fleet(tmp_path, wanted), slots=RolloutSlots())
+    ctx: Any = SimpleNamespace(fleet=small_fleet(tmp_path, wanted), slots=RolloutSlots(), shared=cache(call))
     spec = MemberSpec.asking(ctx.fleet, "blue")
-    assert connect.find_leader(ctx, spec, deadline=quick_run().deadline(30)) == "n2"
+    for _ in range(2):
+        assert connect.find_leader(ctx, spec, deadline=quick_run().deadline(30)) == "n2"
+    assert asked == ["n1", "n2", "n2"], "the next search begins with the server that has answered"

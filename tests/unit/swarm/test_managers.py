@@ -2,8 +2,10 @@
 
 from contextlib import nullcontext
 from datetime import UTC, datetime, timedelta
+from functools import cache
+from operator import call
 from types import SimpleNamespace
-from unittest.mock import Mock
+from unittest.mock import MagicMock, Mock
 
 import pytest
 from cryptography import x509
@@ -108,3 +110,29 @@ def test_a_recovery_is_advised_only_for_managers_that_may_be_lost(second, advice
     with pytest.raises(ClusterError) as refusal, open_manager(ctx, "blue"):
         pass
     assert refusal.value.next_step.endswith(advice)
+
+
+def test_a_dead_manager_delays_only_the_first_search_of_a_run(monkeypatch):
+    dead, asked = {"n1"}, []
+
+    def connect(_, host):
+        asked.append(host)
+        if host in dead:
+            raise HostError("silent", host=host, fault=HostFault.UNREACHABLE)
+
+    monkeypatch.setattr(ReachableManagers, "_connect", connect)
+    monkeypatch.setattr(ReachableManagers, "_view", Mock())
+    monkeypatch.setattr("metalswarm.swarm.managers.DockerApi", MagicMock())
+    cluster = SimpleNamespace(name="blue", managers=["n1", "n2", "n3"], hosts=["n1", "n2", "n3"])
+    fleet = Mock(clusters={"blue": cluster}, facts=lambda name: Mock(hold=False, lost=False, access=name))
+    ctx = Mock(run=Run(), fleet=fleet, shared=cache(call))
+    ctx.slots.holds, ctx.fencing.known = lambda _: False, lambda _: None
+
+    def search():
+        asked.clear()
+        with open_manager(ctx, "blue"):
+            return [*asked]
+
+    assert [search(), search()] == [["n1", "n2"], ["n2"]]
+    dead = {"n2"}
+    assert [search(), search()] == [["n2", "n1"], ["n1"]]
