@@ -141,6 +141,8 @@ def test_a_release_with_uploads_does_not_wait_for_another_stacks_job(sites: Site
 
 
 def test_reverted_files_end_all_faults(sites: Sites) -> None:
+    # If a broken task crashes while Swarm replaces it, it gets two successors. One may still finish its requests.
+    wait_for("Wagtail has two tasks", lambda: len(sites.tasks("cms_web")) == 2, interval=1)
     before = sites.tasks("cms_web").keys()
     sites.up().expect()
     assert sites.tasks("cms_web").keys() == before
