@@ -28,7 +28,7 @@ from tools.pulumi import pulumi
 
 COMMAND = "make bench-release"
 GOAL = 1.2
-_MANAGER, _WORKER, _COMPOSE, _COPY = "n1", "n2", "cms/compose.yaml", "copy"
+_MANAGER, _COMPOSE, _COPY = "n1", "cms/compose.yaml", "copy"
 
 TEXT = """## One changed line
 
@@ -76,8 +76,6 @@ def _install(sites: Sites) -> None:
     sites.add("cms")
     sites.edit(_COMPOSE, "media: {}", 'media: {labels: {metalswarm.shared: "true"}}')
     sites.up().expect()
-    # Most servers have Python, with which a builder exports only the new layers. The lab's system lacks it.
-    sites.stack.ssh(_WORKER, "apt-get install --yes --no-install-recommends python3")
     sites.stack.shell("metalswarm context blue --certs certificates")
     _release_copy(sites, 1)
 

@@ -1,9 +1,7 @@
-"""Program for a host that writes the files of an image's archive, without its lower layers.
+"""The recipe with which a host writes an image's archive without its lower layers. No I/O.
 
-`docker save` always assembles every layer. This program assembles only the upper ones in the same way, from the files
-of the driver overlay2 and from the tar headers that Docker keeps for each layer. It uses only the standard library of
-Python 3.9. Arguments: Docker's root directory, the target directory, the number of layers to leave out, the image's
-ID, and its names.
+`docker save` always assembles every layer. A recipe assembles only the upper ones in the same way, from the files of
+the driver overlay2 and from the tar headers that Docker keeps for each layer. `layers.sh` follows it with `cat`.
 """
 
 from __future__ import annotations
@@ -11,59 +9,70 @@ from __future__ import annotations
 import base64
 import gzip
 import hashlib
+import itertools
 import json
-import os
-import sys
-from collections.abc import Iterator
-from pathlib import Path
+import posixpath
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
 
 _FILE = 1  # type of an entry that stands for the content of a file; the others have headers and padding
-_PART = 1 << 20
 
 
-def export(root: Path, target: Path, skipped: int, image_id: str, names: list[str]) -> None:
-    database = root / "image" / "overlay2"
-    config = (database / "imagedb" / "content" / image_id.replace(":", "/")).read_bytes()
-    digests = json.loads(config)["rootfs"]["diff_ids"]
-    paths = ["blobs/" + digest.replace(":", "/") for digest in digests]
-    (target / "blobs" / "sha256").mkdir(parents=True)
-    (target / "config.json").write_bytes(config)
-    (target / "manifest.json").write_text(json.dumps([{"Config": "config.json", "RepoTags": names, "Layers": paths}]))
-    for chain, digest, path in list(zip(_chain_ids(digests), digests, paths))[skipped:]:  # noqa: B905  (Python 3.9)
-        layer = database / "layerdb" / chain.replace(":", "/")
-        files = root / "overlay2" / (layer / "cache-id").read_text() / "diff"
-        _write_layer(_parts(layer / "tar-split.json.gz", files), target / path, digest)
+@dataclass(frozen=True)
+class SplitLayer:
+    """A layer as Docker stores it.
+
+    :ivar cache_id: the name of its directory below `overlay2`.
+    :ivar headers: the content of its `tar-split.json.gz`.
+    """
+
+    cache_id: str
+    headers: bytes
 
 
-def _chain_ids(digests: list[str]) -> Iterator[str]:
-    """Yield the ID of each layer together with the layers below it. Source: OCI image specification, ChainID."""
-    chain = ""
-    for digest in digests:
-        chain = "sha256:" + hashlib.sha256(f"{chain} {digest}".encode()).hexdigest() if chain else digest
-        yield chain
+def layer_digests(config: bytes) -> list[str]:
+    return [*(json.loads(config)["rootfs"].get("diff_ids") or ())]
 
 
-def _parts(headers: Path, files: Path) -> Iterator[bytes]:
-    with gzip.open(headers) as entries:
-        for entry in map(json.loads, entries):
-            if entry["type"] != _FILE:
-                yield base64.b64decode(entry.get("payload") or "")
-            elif entry.get("size"):
-                name = os.fsdecode(base64.b64decode(entry["name_raw"])) if entry.get("name_raw") else entry["name"]
-                with (files / os.path.normpath("/" + name).lstrip("/")).open("rb") as file:
-                    while part := file.read(_PART):
-                        yield part
+def chain_ids(digests: Sequence[str]) -> list[str]:
+    """Return the ID of each layer together with the layers below it. Source: OCI image specification, ChainID."""
+
+    def stacked(below: str, digest: str) -> str:
+        return "sha256:" + hashlib.sha256(f"{below} {digest}".encode()).hexdigest()
+
+    return [*itertools.accumulate(digests, stacked)]
 
 
-def _write_layer(parts: Iterator[bytes], path: Path, digest: str) -> None:
-    written = hashlib.sha256()
-    with path.open("wb") as file:
-        for part in parts:
-            written.update(part)
-            file.write(part)
-    if f"sha256:{written.hexdigest()}" != digest:
-        raise ValueError(f"the files of layer {digest} give another digest")
+def recipe(config: bytes, names: Sequence[str], layers: Mapping[str, SplitLayer]) -> dict[str, bytes]:
+    """Return the archive's own files, and a directory below `recipe` for each layer, by path.
+
+    The file `list` of a layer names the files that make the layer when they are joined.
+
+    :param layers: by digest.
+    """
+    paths = ["blobs/" + digest.replace(":", "/") for digest in layer_digests(config)]
+    manifest = [{"Config": "config.json", "RepoTags": [*names], "Layers": paths}]
+    files = {"config.json": config, "manifest.json": json.dumps(manifest).encode()}
+    for digest, layer in layers.items():
+        files.update(_layer_recipe(f"recipe/{digest.removeprefix('sha256:')}", layer))
+    return files
 
 
-if __name__ == "__main__":
-    export(Path(sys.argv[1]), Path(sys.argv[2]), int(sys.argv[3]), sys.argv[4], sys.argv[5:])
+def _layer_recipe(directory: str, layer: SplitLayer) -> Iterator[tuple[str, bytes]]:
+    entries = map(json.loads, gzip.decompress(layer.headers).splitlines())
+    with_content = (entry for entry in entries if entry["type"] != _FILE or entry.get("size"))
+    parts: list[bytes] = []
+    for is_file, group in itertools.groupby(with_content, lambda entry: entry["type"] == _FILE):
+        if is_file:
+            parts += [f"overlay2/{layer.cache_id}/diff".encode() + _absolute_name(entry) for entry in group]
+        else:
+            path = f"{directory}/{len(parts)}"
+            parts.append(path.encode())
+            yield path, b"".join(base64.b64decode(entry.get("payload") or "") for entry in group)
+    yield f"{directory}/list", b"\0".join(parts)
+
+
+def _absolute_name(entry: Mapping[str, Any]) -> bytes:
+    name = base64.b64decode(entry["name_raw"]) if entry.get("name_raw") else str(entry["name"]).encode()
+    return posixpath.normpath(b"/" + name)

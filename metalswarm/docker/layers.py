@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import base64
+import gzip
 import json
 import shlex
 import tarfile
@@ -12,13 +14,14 @@ from pathlib import Path
 from typing import IO
 
 from metalswarm.docker.api import DockerApi
+from metalswarm.docker.export_layers import SplitLayer, chain_ids, layer_digests, recipe
 from metalswarm.docker.image_copy import copy_archive
 from metalswarm.docker.store import store_in_use
 from metalswarm.host.script import HostScript
+from metalswarm.host.tar import pack_files
 from metalswarm.ssh.session import Ssh
 
 _SCRIPT = HostScript.load("metalswarm.docker", "layers.sh")
-_EXPORT = Path(__file__).with_name("export_layers.py")
 
 
 @dataclass(frozen=True)
@@ -81,8 +84,7 @@ def _list_layers(read: Callable[[str], bytes]) -> list[Layer]:
     image, *others = json.loads(read("manifest.json"))
     if others:
         return []
-    digests = json.loads(read(image["Config"]))["rootfs"].get("diff_ids") or ()
-    return [*map(Layer, image["Layers"] or (), digests)]
+    return [*map(Layer, image["Layers"] or (), layer_digests(read(image["Config"])))]
 
 
 def write_missing(archive: Path, stored: StoredLayers, target: IO[bytes]) -> None:
@@ -122,9 +124,8 @@ def unpack_image(
 
     :param targets: the layers of the engines that will get the image.
     """
-    if skipped := _skippable(source, names[0], targets):
-        program = _EXPORT.read_text("utf-8")
-        directory = _SCRIPT.run(source, "export", str(skipped), *names, stdin=program, timeout=seconds).strip()
+    if packed := _thin_recipe(source, names, targets, seconds):
+        directory = _SCRIPT.run(source, "export", stdin=packed, timeout=seconds).strip()
     else:
         directory = _SCRIPT.run(source, "unpack", *names, timeout=seconds).strip()
     try:
@@ -134,7 +135,13 @@ def unpack_image(
         source.run(["rm", "-rf", "--", directory])
 
 
-def _skippable(source: Ssh, name: str, targets: Collection[StoredLayers]) -> int:
-    """Return how many lower layers no target needs, if the host can export an image without them."""
-    digests = _SCRIPT.run(source, "list-exportable", name).split()
-    return min((target.shared_length(digests) for target in targets), default=0)
+def _thin_recipe(source: Ssh, names: Sequence[str], targets: Collection[StoredLayers], seconds: float) -> bytes:
+    """Return the packed recipe of the layers that a target lacks. It is empty if the host can leave out no layer."""
+    config = base64.b64decode(_SCRIPT.run(source, "read-config", names[0]))
+    digests = layer_digests(config) if config else []
+    if not (skipped := min((target.shared_length(digests) for target in targets), default=0)):
+        return b""
+    lines = _SCRIPT.run(source, "read-layers", *chain_ids(digests)[skipped:], timeout=seconds).splitlines()
+    layers = [SplitLayer(cache_id, base64.b64decode(headers)) for cache_id, headers in map(str.split, lines)]
+    files = recipe(config, names, dict(zip(digests[skipped:], layers, strict=True)))
+    return gzip.compress(pack_files(files), compresslevel=1)

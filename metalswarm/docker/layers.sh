@@ -34,16 +34,38 @@ case $1 in
   note-build) # The mark lies beside the build cache, so that both are erased together.
     touch "$(docker info --format '{{.DockerRootDir}}')/metalswarm-builder"
     ;;
-  list-exportable) # IMAGE. Prints its layers, if export_layers.py can run and knows this engine's files.
-    if command -v python3 >/dev/null && [ "$(docker info --format '{{.Driver}}')" = overlay2 ]; then
-      docker image inspect --format '{{range .RootFS.Layers}}{{.}} {{end}}' -- "$2"
+  read-config) # IMAGE. Prints its configuration in base64, if export_layers.py knows this engine's files.
+    store=$(docker info --format '{{.DockerRootDir}}/image/{{.Driver}}')
+    if [ "${store##*/}" = overlay2 ]; then
+      id=$(docker image inspect --format '{{.Id}}' -- "$2")
+      base64 "$store/imagedb/content/sha256/${id#sha256:}"
     fi
     ;;
-  export) # SKIPPED IMAGE... Like unpack, without that many lower layers. Reads export_layers.py from stdin.
-    skipped=$2
-    shift 2
+  read-layers) # CHAIN... Prints a line for each layer: its cache ID, and its tar headers in base64.
+    shift
+    root=$(docker info --format '{{.DockerRootDir}}')
+    for chain; do
+      cd "$root/image/overlay2/layerdb/sha256/${chain#sha256:}"
+      cat cache-id
+      printf ' '
+      base64 -w 0 tar-split.json.gz
+      echo
+    done
+    ;;
+  export) # Like unpack, with only the layers of the recipe on stdin.
     make_directory
-    python3 -IS - "$root" "$directory" "$skipped" "$(docker image inspect --format '{{.Id}}' -- "$1")" "$@"
+    cd "$directory"
+    tar -x -z -m -f -
+    mkdir -p blobs/sha256
+    ln -s "$root/overlay2" overlay2
+    for layer in recipe/*; do
+      [ -d "$layer" ] || continue
+      digest=${layer#recipe/}
+      xargs -0 -r cat <"$layer/list" >"blobs/sha256/$digest"
+      echo "$digest  blobs/sha256/$digest" | sha256sum -c >&2
+    done
+    rm overlay2
+    rm -rf recipe
     keep_directory
     ;;
   unpack) # IMAGE... Prints a new directory with the files of their archive.

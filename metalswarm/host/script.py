@@ -51,7 +51,13 @@ class HostScript:
         return ssh.script(self.text, *arguments, stdin=stdin, timeout=timeout, check=False)
 
     def run(
-        self, ssh: Ssh, *arguments: str, what: str = "", next_step: str = "", stdin: str = "", timeout: float = 60
+        self,
+        ssh: Ssh,
+        *arguments: str,
+        what: str = "",
+        next_step: str = "",
+        stdin: bytes | str = "",
+        timeout: float = 60,
     ) -> str:
         """Run the script, and return its output.
 
