@@ -38,10 +38,19 @@ ask() { curl --fail --silent --max-time 5 "http://127.0.0.1:8008/$1"; }
 
 streams() { ask "replica$1" | grep '"replication_state": "streaming"' >/dev/null; }
 
+# A primary that starts without any replica commits alone, even in strict mode. It must get no connections then.
+require_second_copy() {
+    names=$(psql --host /tmp --dbname postgres --no-align --tuples-only --command 'SHOW synchronous_standby_names')
+    [ -n "$names" ] || fail "this primary has no replica yet"
+}
+
 check() {
     if [ ! -e $READY ]; then
-        ask primary >/dev/null || { streams '?lag=1MB' && ask quorum >/dev/null; } ||
+        if ask primary >/dev/null; then
+            require_second_copy
+        elif ! { streams '?lag=1MB' && ask quorum >/dev/null; }; then
             fail "this replica has not caught up with a primary yet"
+        fi
         touch $READY
         return
     fi

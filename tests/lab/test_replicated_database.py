@@ -119,6 +119,32 @@ def test_a_replica_that_stops_streaming_is_restarted(site: ReplicatedSite) -> No
     site.await_whole()
 
 
+@pytest.mark.usefixtures("no_write_is_lost")
+def test_a_primary_that_restarts_without_replicas_accepts_no_write(site: ReplicatedSite, writes: Writes) -> None:
+    stack, primary = site.stack, site.primary()
+    replicas = [host for host in HOSTS if host != primary]
+
+    def waits_for_any_replica() -> bool:
+        return "*" in site.database("psql -Atc 'SHOW synchronous_standby_names'", primary, check=False)
+
+    def refuses_to_serve() -> bool:
+        return "this primary has no replica yet" in stack.ssh(primary, f"docker inspect {site.container}", check=False)
+
+    for host in replicas:
+        stack.ssh(host, f"docker pause {site.container}")
+    try:
+        wait_for("Patroni has given up both replicas", waits_for_any_replica, seconds=180, interval=2)
+        alone = time.monotonic()
+        stack.ssh(primary, f"docker kill {site.container}")
+        wait_for("the new primary refuses to serve", refuses_to_serve, seconds=180, interval=2)
+        failed = len(writes.failed)
+        wait_for("more writes have failed", lambda: len(writes.failed) > failed + 40, interval=1)
+        assert not writes.since(alone)
+    finally:
+        for host in replicas:
+            stack.ssh(host, f"docker unpause {site.container}")
+
+
 def test_a_dump_undoes_a_dropped_table_and_a_cut_dump_changes_nothing(site: ReplicatedSite) -> None:
     type_, dump = site.stack.shell, "/var/lib/postgresql/data/wagtail.dump"
     site.database("psql -c 'CREATE TABLE precious AS SELECT 42 AS answer'")
