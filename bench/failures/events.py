@@ -51,7 +51,9 @@ EVENTS = {
     "consul-restart": Event("Consul restarts on each host in turn", accidents.restart_consul_in_turn, _PLANNED_SECONDS),
     "consul-stop": Event(f"Consul stops on all hosts for {CONSUL_SECONDS} s", accidents.stop_consul),
     "blackout": Event(f"power cut of all hosts for {ALL_HOSTS_SECONDS} s", accidents.cut_power_of_all),
-    "own-kernel": Event("power cut of all hosts, each with its own kernel", accidents.cut_power_of_all, own_kernel=True),
+    "own-kernel": Event(
+        "power cut of all hosts, each with its own kernel", accidents.cut_power_of_all, own_kernel=True
+    ),
     "release": Event("release of the databases", changes.release_databases, _PLANNED_SECONDS),
     "reboot": Event("rolling reboot", changes.reboot_all, _PLANNED_SECONDS),
     "reinstall": Event("reinstall of all three hosts", changes.reinstall_all, _PLANNED_SECONDS),

@@ -51,6 +51,8 @@ def lose_all_servers(sites: TwoSites, observation: Observation) -> None:
         for host in HOSTS:
             shutil.rmtree(stack.lab.spec.machine(host).machine_directory / "disk")
             raise_generation(stack, host)
+        volumes = (*_VOLUMES.values(), f"{REPLICATED}_postgres")
+        stack.fleet["limits"]["abandon"] = [f"{host}/{volume}" for host in HOSTS for volume in volumes]
         _restore_cluster(sites, observation)
         _start_empty(sites, observation)
         del stack.fleet["limits"]["abandon"]
@@ -69,26 +71,16 @@ def _restore_cluster(sites: TwoSites, observation: Observation) -> None:
     del cluster["stacks"]
     observation.type("pulumi stack rm --force --preserve-config --yes dev", *DATABASES)
     observation.type("pulumi stack init dev", *DATABASES)
-    _update_giving_up_volumes(observation, _UP)
+    observation.type(_UP, *DATABASES)
     observation.type("metalswarm restore blue --yes", *DATABASES)
-    stack.fleet = whole | {"limits": stack.fleet["limits"]}
+    stack.fleet = whole
 
 
 def _start_empty(sites: TwoSites, observation: Observation) -> None:
     for name in DATABASES:
         sites.write_compose(name, stopped=True)
     observation.type(f'eval "$(metalswarm consul blue)"; consul kv delete -recurse stacks/{REPLICATED}/', REPLICATED)
-    _update_giving_up_volumes(observation, f"{_UP} --refresh")
-
-
-def _update_giving_up_volumes(observation: Observation, command: str) -> None:
-    """Repeat an update with the consents that it asks for."""
-    limits = observation.sites.stack.fleet["limits"]
-    while (output := observation.type(f"{command} 2>&1 || echo refused", *DATABASES)).endswith("refused"):
-        lists = re.findall(r"set `limits.abandon: (\[.+?\])`", output)
-        given, asked = {*limits.get("abandon", ())}, {name for names in lists for name in yaml.safe_load(names)}
-        assert asked - given, output
-        limits["abandon"] = sorted(given | asked)
+    observation.type(f"{_UP} --refresh", *DATABASES)
 
 
 def _restore_data(observation: Observation) -> None:

@@ -25,7 +25,7 @@ _BACKUP_HOST = "n4"
 _TOKEN = "tests-only-token"  # noqa: S105
 _ACCOUNT = (
     "INSERT INTO users (username) VALUES ('writer');"
-    f"INSERT INTO api_keys (user_id, token, description) SELECT id, '{_TOKEN}', 'writer' FROM users"  # noqa: S608
+    f"INSERT INTO api_keys (user_id, token, description) SELECT id, '{_TOKEN}', 'writer' FROM users"
 )
 _STATIC_PAGE = "/robots.txt"
 _TIMEOUT_SECONDS = 10
