@@ -5,6 +5,7 @@ from __future__ import annotations
 import copy
 import re
 import shutil
+from datetime import UTC, datetime
 
 import yaml
 
@@ -46,6 +47,7 @@ def lose_all_servers(sites: TwoSites, observation: Observation) -> None:
     stack.shell("metalswarm run --write-volumes postgres-dump; metalswarm volume backup; metalswarm backup blue")
     with observation.clients():
         observation.await_service(*DATABASES, requests=40)
+        lost_at = datetime.now(UTC)
         for host in HOSTS:
             assert stack.lab.host(host).kill()
         for host in HOSTS:
@@ -56,7 +58,7 @@ def lose_all_servers(sites: TwoSites, observation: Observation) -> None:
         _restore_cluster(sites, observation)
         _start_empty(sites, observation)
         del stack.fleet["limits"]["abandon"]
-        _restore_data(observation)
+        _restore_data(observation, lost_at)
         for name in DATABASES:
             sites.write_compose(name)
         observation.type(_UP, *DATABASES)
@@ -83,10 +85,11 @@ def _start_empty(sites: TwoSites, observation: Observation) -> None:
     observation.type(f"{_UP} --refresh", *DATABASES)
 
 
-def _restore_data(observation: Observation) -> None:
+def _restore_data(observation: Observation, lost_at: datetime) -> None:
     for name, volume in _VOLUMES.items():
         listed = observation.type(f"metalswarm volume snapshots {volume}", name)
-        time = max(re.findall(r"(\d{4}-\S+Z).*former", listed))
+        times = [line.split()[1] for line in listed.splitlines() if line.startswith(volume)]
+        time = max(time for time in times if datetime.fromisoformat(time) < lost_at)
         observation.type(f"metalswarm volume restore {volume} --time {time}", name)
     observation.type(f"metalswarm run -T postgres-dump cat {_DUMPS}/postgres.dump >site.dump", REPLICATED)
     observation.type("metalswarm exec -T postgres database load <site.dump", REPLICATED)
