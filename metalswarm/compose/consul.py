@@ -91,13 +91,15 @@ def check_access(cluster: str, stack: str, access: ConsulAccess, normal: Mapping
 
 
 def with_consul(stack: str, access: ConsulAccess, normal: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the normal form of a stack whose services reach Consul. Their own variables win."""
+    """Return the normal form of a stack whose services reach Consul. Their own variables win if they have a value."""
 
     def connected(service: Mapping[str, Any]) -> dict[str, Any]:
         names = (f"{access.name}:{address}" for address in access.servers.values())
+        own = service.get("environment") or {}
+        added = {name: value for name, value in access.variables(stack).items() if own.get(name) is None}
         return {
             **service,
-            "environment": {**access.variables(stack), **(service.get("environment") or {})},
+            "environment": {**own, **added},
             "extra_hosts": [*(service.get("extra_hosts") or ()), *names],
             "secrets": [*(service.get("secrets") or ()), *({"source": name} for name in access.secrets)],
         }

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from metalswarm.compose.services.safe_updates import is_meant_to_end
-from metalswarm.compose.services.volumes import UPDATE_KEYS
+from metalswarm.compose.services.volumes import UPDATE_KEYS, Consumer, Mount, exclusive_mounts, mounts_in
 
 if TYPE_CHECKING:
     from metalswarm.compose.checked import CheckedService
@@ -51,8 +51,35 @@ def check_minimum(service: CheckedService) -> Iterator[str]:
             f"{service.stack.name}: warning: {service.name} needs {healthy_replicas(minimum)} and has hosts for "
             f"{service.tasks}, which blocks its releases and drains. Add a host, or lower {MIN_REPLICAS}"
         )
-    for key in UPDATE_KEYS if minimum else ():
-        _check_pace(service, key)
+    if minimum:
+        mounts = mounts_in(service.stack.name, service.stack.normal, service.settings)
+        for key in UPDATE_KEYS:
+            _check_pace(service, key)
+            _check_order(service, key, mounts)
+        yield from _unprotected(service, mounts)
+
+
+def _check_order(service: CheckedService, key: str, mounts: list[Mount]) -> None:
+    has_data = any(mount.source for mount in exclusive_mounts(mounts))
+    if has_data and (service.deploy.get(key) or {}).get("order") == "start-first":
+        what = "lets the old and the new container of a replica write the same data"
+        service.refuse(("deploy", key, "order"), what, "stop-first", value="start-first")
+
+
+def _unprotected(service: CheckedService, mounts: list[Mount]) -> Iterator[str]:
+    """Yield a warning for each setting with which the label protects less than it seems to."""
+    warning = f"{service.stack.name}: warning: {service.name} has {MIN_REPLICAS}"
+    check = service.settings.get("healthcheck") or {}
+    if check.get("disable") or check.get("test") == ["NONE"]:
+        yield (
+            f"{warning} and disables its health check, so a replica counts as healthy before it has caught up. "
+            "Add a health check"
+        )
+    for data in Consumer(service.name).mounting(mounts, {}).other_data:
+        yield (
+            f"{warning}, which does not keep an installation from erasing the last copy of its "
+            f"{service.stack.source.masked(data)}. Keep the data in a named volume without `driver_opts`"
+        )
 
 
 def _check_replicas(service: CheckedService, minimum: int) -> None:

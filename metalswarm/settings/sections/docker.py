@@ -63,8 +63,21 @@ def _stack(value: Any) -> Any:
     return {"files": value} if isinstance(value, str | list) else value
 
 
+def _all_or_some_services(value: Any) -> Any:
+    """Refuse a wrong value here, because pydantic would report it once for each type of the union."""
+    if isinstance(value, list | tuple):
+        if not all(isinstance(name, str) and re.fullmatch(_OBJECT_NAME, name) for name in value):
+            raise problem("has an entry that is not a service name", "true, false, or a list of services")
+    elif not isinstance(value, bool):
+        example = value if isinstance(value, str) and re.fullmatch(_OBJECT_NAME, value) else "db"
+        raise problem("is not a list", f"true, false, or a list of services, like `[{example}]`")
+    return value
+
+
+_OBJECT_NAME = r"^[A-Za-z0-9][A-Za-z0-9_.-]*$"
 _FILES = {"anyOf": [{"type": "string"}, {"type": "array", "items": {"type": "string"}, "minItems": 1}]}
-_ObjectName = Annotated[str, Rules(pattern=r"^[A-Za-z0-9][A-Za-z0-9_.-]*$")]
+_ObjectName = Annotated[str, Rules(pattern=_OBJECT_NAME)]
+_Services = Annotated[bool | tuple[_ObjectName, ...], Rules(before=_all_or_some_services)]
 _VariableName = Annotated[str, Rules(pattern=r"^[A-Za-z_][A-Za-z0-9_]*$")]
 StackName = Annotated[str, Rules(pattern=r"^[A-Za-z0-9]([A-Za-z0-9_-]*[A-Za-z0-9])?$", max_length=50)]
 
@@ -96,7 +109,7 @@ class DockerStackSpec(Setting):
     one_host: bool = field(default=False, kw_only=True)
     build: bool = field(default=False, kw_only=True)
     builder: Literal["local", "cluster"] | None = field(default=None, kw_only=True)
-    consul: bool | tuple[_ObjectName, ...] = field(default=False, kw_only=True)
+    consul: _Services = field(default=False, kw_only=True)
 
     @classmethod
     def __get_pydantic_json_schema__(cls, core: CoreSchema, handler: GetJsonSchemaHandler) -> JsonSchemaValue:

@@ -54,6 +54,11 @@ def test_services_get_all_servers_under_the_name_in_their_certificates(tmp_path)
     assert stack.files[stack.document["secrets"][AUTHORITIES]["file"][2:]].count(b"BEGIN CERTIFICATE") == 2
 
 
+def test_a_variable_without_a_value_gets_the_value_for_consul(tmp_path):
+    stack = deployed(prepare(tmp_path, text="services: {db: {image: db, environment: [CONSUL_HTTP_ADDR]}}"))
+    assert stack.document["services"]["db"]["environment"]["CONSUL_HTTP_ADDR"] == "https://server.dc1.consul:8501"
+
+
 def test_the_token_is_only_in_its_secret(tmp_path):
     prepared = prepare(tmp_path)
     token = prepared.sources[0].secrets[TOKEN]
@@ -73,6 +78,8 @@ def test_a_change_of_consul_releases_only_the_listed_services(tmp_path, edit):
     ("keys", "said"),
     [
         ({"consul": ["pg"]}, "names no service of the stack; allowed: true, or some of db, web"),
+        ({"consul": "pg"}, "a list of services, like `[pg]`"),
+        ({"consul": ["p g"]}, "has an entry that is not a service name"),
         ({"text": f"{SHOP}\nsecrets: {{{TOKEN}: {{external: true}}}}"}, f"adds the secret {TOKEN}"),
     ],
 )

@@ -13,6 +13,11 @@ def service(deploy, minimum=1):
     return db(f"deploy: {{labels: {{metalswarm.min-replicas: '{minimum}'}}, {deploy}}}")
 
 
+def replica(settings, deploy=""):
+    deploy = f"deploy: {{mode: global, labels: {{metalswarm.min-replicas: '1'}}, {deploy}}}"
+    return f"services: {{db: {{image: db, {settings}, {deploy}}}}}\nvolumes: {{data: {{}}}}"
+
+
 @pytest.mark.parametrize(
     ("text", "said"),
     [
@@ -25,6 +30,8 @@ def service(deploy, minimum=1):
         (service("mode: global, rollback_config: {parallelism: 2}"), "rollback_config.parallelism"),
         (service("mode: global, update_config: {failure_action: continue}"), "pause or rollback"),
         (service("mode: global, update_config: {max_failure_ratio: 0.5}"), "max_failure_ratio"),
+        (replica("volumes: ['data:/data']", "update_config: {order: start-first}"), "update_config.order"),
+        (replica("volumes: ['/srv/db:/data']", "rollback_config: {order: start-first}"), "rollback_config.order"),
         (db("labels: {metalswarm.min-replicas: '1'}"), "is a label of the container"),
     ],
 )
@@ -45,3 +52,21 @@ def test_the_plan_has_the_minimum(tmp_path, deploy):
 def test_too_few_hosts_get_only_a_warning(tmp_path):
     notes = prepare(tmp_path, service("mode: global", 50)).notes
     assert any(note.startswith("shop: warning: db needs 50 healthy replicas and has hosts for ") for note in notes)
+
+
+@pytest.mark.parametrize(
+    ("settings", "said"),
+    [
+        ("healthcheck: {disable: true}", "disables its health check"),
+        ("healthcheck: {test: [NONE]}", "disables its health check"),
+        ("volumes: ['/srv/db:/data']", "erasing the last copy of its bind mount /srv/db"),
+    ],
+)
+def test_a_gap_in_the_protection_gets_a_warning(tmp_path, settings, said):
+    (note,) = (note for note in prepare(tmp_path, replica(settings)).notes if "min-replicas" in note)
+    assert said in note
+
+
+def test_a_service_that_writes_no_data_may_start_first(tmp_path):
+    text = replica("volumes: ['data:/data:ro', '/srv/db:/etc/db:ro']", "update_config: {order: start-first}")
+    assert not [note for note in prepare(tmp_path, text).notes if "min-replicas" in note]
