@@ -205,6 +205,8 @@ class Context:
         claimed. Returns True if it still has volumes of that stack. Raises :class:`PlanRefused` if they could be used.
     :ivar after_release: called with the context, the access of a released host, and the owner of its volumes.
     :ivar last_plans: returns the plans of a cluster's Docker stacks in the state.
+    :ivar declared_minimums: called with the context and a cluster. Returns the minimum of healthy replicas that the
+        Compose files of this update give each service.
     :ivar saved_host_key: returns a host's SSH key in the stack's state. A host without one was never set up.
     :ivar expected_host_key: returns the key from earlier runs for a host that this run has not pinned yet.
     :ivar revoked_keys: returns the SSH keys that the stack has revoked, as `FleetPlan` stores them.
@@ -224,6 +226,9 @@ class Context:
     before_takeover: Callable[[Context, Access, str], bool] = field(default=lambda *_: True, repr=False, compare=False)
     after_release: Callable[[Context, Access, str], None] = field(default=lambda *_: None, repr=False, compare=False)
     last_plans: Callable[[str], Mapping[str, Any]] = field(default=lambda cluster: {}, repr=False, compare=False)
+    declared_minimums: Callable[[Context, str], Mapping[str, int]] = field(
+        default=lambda *_: {}, repr=False, compare=False, kw_only=True
+    )
     saved_host_key: Callable[[str], str | None] = field(default=lambda host: None, repr=False, compare=False)
     revoked_keys: Callable[[], Mapping[str, str]] = field(default=dict, repr=False, compare=False)
     expected_host_key: Callable[[str], str | None] = field(default=lambda host: None, repr=False, compare=False)

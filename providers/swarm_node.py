@@ -65,10 +65,13 @@ class SwarmNodeProvider(HostResource):
 
         volumes = ClusterVolumes(ctx, spec.cluster, process.warn)
         is_edited = any(before.get(key) != props.get(key) for key in ("availability", "labels", "role"))
-        if known and not former and (is_edited or may_displace_tasks(before.get("membership") or "")):
+        may_displace = known and not former and (is_edited or may_displace_tasks(before.get("membership") or ""))
+        if may_displace:
             volumes.refit(spec.host, before.get("swarm_id"))
         drains = known and spec.availability == "drain"
-        turn = between_releases(ctx, spec.cluster, spec.host) if drains else nullcontext()
+        # A release and a change of labels or role could otherwise each count on the replica that the other one stops.
+        needs_turn = drains or (may_displace and ctx.declared_minimums(ctx, spec.cluster))
+        turn = between_releases(ctx, spec.cluster, spec.host) if needs_turn else nullcontext()
         with turn, returning_on_failure(ctx, spec.access, spec.cluster):
             if drains:
                 leave_service(ctx, spec.access, spec.cluster)

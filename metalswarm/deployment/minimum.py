@@ -10,7 +10,7 @@ from metalswarm.compose.services.min_replicas import MIN_REPLICAS, minimums_in
 from metalswarm.context import Context
 from metalswarm.deployment.drift import is_as_recorded
 from metalswarm.deployment.manager import services_named
-from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of
+from metalswarm.deployment.objects import Entry, id_of, name_of
 from metalswarm.deployment.paused import has_version
 from metalswarm.deployment.plan import Refusal, StackPlan
 from metalswarm.deployment.record import Scope
@@ -20,7 +20,7 @@ from metalswarm.swarm.health.state import Health
 from metalswarm.swarm.health.tasks import TaskHealth
 from metalswarm.swarm.redundancy.count import MAY_WORK, Redundancy
 from metalswarm.swarm.redundancy.guard import changing_hosts, restart_unlisted
-from metalswarm.swarm.redundancy.observe import count_replicas
+from metalswarm.swarm.redundancy.observe import count_replicas, with_minimum
 from metalswarm.swarm.supervision.arrivals import arriving_hosts
 from metalswarm.swarm.supervision.services import Managers
 from metalswarm.swarm.tasks.listing import read_candidates, task_of
@@ -83,7 +83,9 @@ class ReleaseGuard:
             entries = {name_of(entry): entry for entry in services_named(api, self._minimums)}
             tasks = api.service_tasks([*map(id_of, entries.values())])
             nodes = read_candidates(api)
-        counts = count_replicas(self._ctx, map(self._with_minimum, entries.values()), [*map(task_of, tasks)], nodes)
+        # Only the label in the file counts, so that one edit can lower it and release the service.
+        labelled = (with_minimum(entry, self._minimums[name]) for name, entry in entries.items())
+        counts = count_replicas(self._ctx, labelled, [*map(task_of, tasks)], nodes)
         return [count for count in counts if self._falls_short(count, entries[count.service.name], tasks, nodes)]
 
     def _falls_short(
@@ -98,11 +100,6 @@ class ReleaseGuard:
         stops_a_replica = restarts or staying != working
         fewest = len(staying & count.hosts(Health.HEALTHY)) - int(restarts)
         return stops_a_replica and fewest < count.minimum
-
-    def _with_minimum(self, entry: Entry) -> Entry:
-        """Take the label from the file, so that one edit can lower it and release the service."""
-        labels = {**labels_of(entry), MIN_REPLICAS: str(self._minimums[name_of(entry)])}
-        return {**entry, "Spec": {**entry["Spec"], "Labels": labels}}
 
     def _replaced(self, entry: Entry, tasks: Sequence[Entry], hosts: Mapping[str, str]) -> set[str]:
         """Return the hosts whose task is not known to have the wanted version, as it has after a failed release."""

@@ -151,15 +151,15 @@ class Turn:
 
 @contextmanager
 def between_releases(ctx: Context, cluster: str, host: str) -> Iterator[None]:
-    """Take a turn for a drain that needs no rollout slot."""
-    wait_until(
-        f"the release in {cluster} has ended",
-        lambda: ctx.slots.begin_drain(host),
-        deadline=ctx.run.deadline(timeout(ctx, cluster) + ctx.fleet.deadlines.job),
-        next_step=_CONTINUE,
-        host=host,
-    )
+    """Take a turn for a change of a node that may stop tasks, and needs no rollout slot."""
     try:
+        wait_until(
+            f"the release in {cluster} has ended",
+            lambda: ctx.slots.begin_drain(host),
+            deadline=ctx.run.deadline(timeout(ctx, cluster) + ctx.fleet.deadlines.job),
+            next_step=_CONTINUE,
+            host=host,
+        )
         yield
     finally:
         ctx.slots.end_drain(host)

@@ -152,7 +152,7 @@ def _reactivate(node: RolledNode, manager: DockerApi, note: DrainNote) -> None:
             await_container(node.ctx, node.health.ssh())
         node.set_availability(manager, note.availability)
         if active and node.layer is Layer.INSTALL:  # the installation may have repaired a replica
-            await_started(node.ctx, manager, node.host)
+            await_started(node.ctx, node.health.cluster, manager, node.host)
         if active and note.services:
             _await_tasks(node, manager, note.services, ended)
         if tasks_first:
@@ -165,7 +165,7 @@ def _reactivate(node: RolledNode, manager: DockerApi, note: DrainNote) -> None:
 
 
 def _await_tasks(node: RolledNode, manager: DockerApi, services: tuple[str, ...], ended: Collection[str]) -> None:
-    await_started(node.ctx, manager, node.host, services)
+    await_started(node.ctx, node.health.cluster, manager, node.host, services)
     try:
         await_tasks(node.ctx, manager, node.health.node or "", services, ended=ended, host=node.host)
     except Unhealthy as error:

@@ -20,6 +20,7 @@ from metalswarm.swarm.membership.autolock import remember_key
 from metalswarm.swarm.membership.drain import (
     WorkLeft,
     await_empty,
+    await_moved_replicas,
     await_whole,
     drain_replaced,
     services_whole_on,
@@ -108,12 +109,14 @@ def _drain_by(node: RolledNode, manager: DockerApi, view: View) -> None:
 def _empty(node: RolledNode, manager: DockerApi, id_: str, whole: tuple[str, ...], steady: Collection[str]) -> None:
     ctx, cluster, host = node.ctx, node.health.cluster, node.host
     if not node.is_forced():
-        ReplicaGuard(ctx, manager, host).await_catch_up()
+        ReplicaGuard(ctx, cluster, manager, host).await_catch_up()
     await_runs_on(ctx, cluster, manager, id_)
     deadline = ctx.run.deadline(ctx.fleet.deadlines.drain)
     drain_replaced(
         ctx, cluster, manager, id_, lambda: node.set_availability(manager, "drain"), deadline=deadline, host=host
     )
+    if not node.is_forced():
+        await_moved_replicas(ctx, cluster, manager, id_, steady=steady, deadline=deadline, host=host)
     # A drain does not move containers outside services. They stop and start with the engine.
     health, what = TaskHealth(ctx), "its services run on other nodes"
     await_empty(manager, None, id_, health=health, returns=True, steady=steady, deadline=deadline, host=host)

@@ -105,7 +105,8 @@ def read_neighbours(ctx: Context, host: str, manager: DockerApi, view: View) -> 
         for node in own
         for each in read_replicas(manager, node.id)
     }
-    counts = (count for count in read_redundancy(ctx, manager) if host in count.hosts(*MAY_WORK))
+    cluster = ctx.fleet.hosts[host].cluster or ""
+    counts = (count for count in read_redundancy(ctx, cluster, manager) if host in count.hosts(*MAY_WORK))
     quotas = {count.service.name: _quota(count, host) for count in counts}
     return Neighbours(away_hosts(ctx, host, view), services, any(node.leader for node in own), quotas)
 

@@ -65,6 +65,7 @@ class Command:
     :ivar changed: hosts that it has upgraded or restarted.
     :ivar evicted: by service, the last container that a drain or a move has stopped, until another one starts.
     :ivar healthy: hosts with a healthy replica of the replicated database.
+    :ivar minimum: of that database in the Compose files of an update.
     """
 
     abandon: Collection[str] = ()
@@ -82,6 +83,7 @@ class Command:
     changed: set[str] = field(default_factory=set)
     evicted: dict[str, Eviction] = field(default_factory=dict)
     healthy: set[str] = field(default_factory=set)
+    minimum: int = 0
 
     def says(self, words: re.Pattern[str], *names: str) -> bool:
         return any(

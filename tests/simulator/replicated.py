@@ -63,9 +63,16 @@ class ReplicatedSteps:
         self.world.swarm.leader = ""
 
 
+def declared_minimum(stacks: dict[str, Any]) -> int:
+    service = stacks.get("data", {}).get("services", {}).get("pg")
+    return int(service["deploy"]["labels"].get(MIN_REPLICAS, 0)) if service else 0
+
+
 def minimum_of(world: World) -> int:
+    """Return the minimum in the swarm or in the files of the running update, whichever is higher."""
     entry = world.swarm.service(SERVICE) if world.swarms else None
-    return int(entry["Spec"]["Labels"].get(MIN_REPLICAS, 0)) if entry else 0
+    deployed = int(entry["Spec"]["Labels"].get(MIN_REPLICAS, 0)) if entry else 0
+    return max(deployed, world.ledger.command.minimum if world.ledger.command else 0)
 
 
 def healthy_hosts(world: World) -> set[str]:

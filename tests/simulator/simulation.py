@@ -33,6 +33,7 @@ from tests.simulator import wiring
 from tests.simulator.clock import Killed
 from tests.simulator.engine import OWNER, Engine, Outcome, program
 from tests.simulator.ledger import Command
+from tests.simulator.replicated import declared_minimum
 from tests.simulator.swarm import VERSION
 from tests.simulator.world import World
 
@@ -154,6 +155,7 @@ class Simulation:
         command = Command(self.fleet["limits"].get("abandon", ()), report.lines, (*report.will, *report.may))
         command.forced = {name for name, own in self.fleet["hosts"].items() if own.get("on_stuck") == "force"}
         known = {stored.outputs["host"] for stored in state.values() if "machine_id" in stored.outputs}
+        command.minimum = declared_minimum(self.stacks)
         command.adopted = world.hosts.keys() - known
         command.held = {name for name, own in self.fleet["hosts"].items() if own.get("hold")}
         with self.command(command, faults), engine.provider(config, outcome):

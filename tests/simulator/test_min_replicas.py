@@ -2,7 +2,10 @@
 
 import pytest
 
+from metalswarm.volumes.records.known import Known
+from metalswarm.volumes.updating import last_copies
 from tests.simulator import test_guards
+from tests.simulator.histories import play
 from tests.simulator.replicated import SERVICE, VOLUME, healthy_hosts
 
 start = test_guards.start
@@ -19,6 +22,12 @@ def user(start):
 
 def images(user):
     return {host.name: one.template["ContainerSpec"]["Image"] for host, one in user.world.containers(SERVICE)}
+
+
+def violation(seed, steps):
+    """Play the steps with another order of threads."""
+    history = f"start small {seed}; remove-stack a; replicated node.labels.tier == web; up; {steps}"
+    return play(history.split("; ")).violation
 
 
 def preview(user, edits):
@@ -181,3 +190,66 @@ def test_status_reports_the_lost_redundancy(user, fault):
     assert not status.good
     assert "no replica to spare: 2 healthy replicas (n2, n3)" in problem.what
     assert "the replica on n4 is starting" in problem.what
+
+
+@pytest.mark.parametrize("loss", ["restore", f"remove-service {SERVICE}", f"remove-service {SERVICE}; off n4"])
+def test_the_copies_of_a_service_that_the_swarm_has_lost_are_kept(user, loss):
+    assert "the swarm has no replica of data_pg" in user.is_refused(f"{loss}; reinstall n4; up")
+    assert user.world.hosts["n4"].rows(VOLUME)
+
+
+@pytest.mark.parametrize("loss", ["restore", f"remove-service {SERVICE}"])
+def test_the_copies_are_kept_until_the_same_update_has_deployed_their_service_again(loss):
+    assert not violation(1, f"{loss}; reinstall n2; reinstall n3; reinstall n4; up refresh")
+
+
+@pytest.mark.parametrize("evidence", ["files", "data directory"])
+def test_without_a_manager_each_copy_needs_consent(start, evidence, monkeypatch):
+    user, hosts = start("managers"), ("n1", "n2", "n3")
+    user.succeeds("remove-stack a; replicated; up")
+    if evidence == "files":
+        monkeypatch.setattr(last_copies, "read_known", lambda *_: Known())
+    else:
+        del user.simulation.stacks["data"]
+    errors = user.is_refused("off n1; off n2; off n3; lose-state; reinstall n1; reinstall n2; reinstall n3; up")
+    assert "no manager of blue answers, so the other replicas cannot be counted" in errors
+    assert all(user.world.hosts[host].rows(VOLUME) for host in hosts)
+    user.simulation.fleet["limits"]["abandon"] = [f"{host}/{name}" for host in hosts for name in (VOLUME, "shop_data")]
+    user.play("up")
+    assert [user.world.hosts[host].system for host in hosts] == [2, 2, 2]
+
+
+def test_a_label_of_the_same_update_protects_the_copies(user):
+    errors = user.is_refused("minimum 0; up; stall n2; stall n4; minimum 2; reinstall n3; up")
+    assert "one of its last copies on n3" in errors
+
+
+def test_a_label_of_the_same_update_protects_the_replicas(user):
+    user.fails("minimum 1; up; minimum 2; stall n4; reboot web; up")
+    assert healthy_hosts(user.world) == {"n2", "n3"}
+
+
+def test_a_new_service_of_the_same_update_needs_no_consent(start):
+    start("small").succeeds("remove-stack a; replicated; reinstall n3; up")
+
+
+@pytest.mark.parametrize("seed", [13, 15])
+def test_a_release_and_a_change_of_labels_take_turns(seed):
+    assert not violation(seed, "pg-version; label n4; up")
+
+
+def test_a_release_lets_a_host_get_the_label_that_it_waits_for(user):
+    deploy = {"replicas": 1, "placement": {"constraints": ["node.labels.rack == a"]}}
+    user.simulation.stacks["data"]["services"]["web"] = {"image": "web:1", "deploy": deploy}
+    user.simulation.fleet["hosts"]["n4"] = {"labels": {"tier": "web", "rack": "a"}}
+    user.succeeds("up")
+
+
+@pytest.mark.parametrize("edit", ["reboot web", "remove {host}"])
+def test_a_replica_that_moves_has_time_to_copy_its_data(start, edit):
+    user = start("small")
+    user.play("remove-stack a; replicated")
+    user.pg["deploy"] |= {"mode": "replicated", "replicas": 3, "placement": {"max_replicas_per_node": 1}}
+    user.succeeds("up")
+    user.succeeds(f"{edit.format(host=max(healthy_hosts(user.world)))}; up")
+    assert len(healthy_hosts(user.world)) == 3

@@ -84,6 +84,8 @@ class RolloutSlots:
     _releases: dict[str, frozenset[str]] = field(default_factory=dict)
     # Hosts that are being drained without a slot.
     _draining: set[str] = field(default_factory=set)
+    # Hosts that wait for the end of a release to begin that.
+    _awaiting_drain: set[str] = field(default_factory=set)
 
     @contextmanager
     def waiting(self, slot: Slot) -> Iterator[None]:
@@ -160,9 +162,9 @@ class RolloutSlots:
             return True
 
     def give_way(self, cluster: str, members: Collection[str]) -> bool:
-        """End the turn of a release, and return True, if a member waits for its slot or is being changed."""
+        """End the turn of a release, and return True, if a member waits for its turn or is being changed."""
         with self._lock:
-            if self._waiting.keys().isdisjoint(members) and not self.changing(members):
+            if self._awaiting_drain.union(self._waiting).isdisjoint(members) and not self.changing(members):
                 return False
             self.end_release(cluster)
             return True
@@ -175,12 +177,15 @@ class RolloutSlots:
         """Keep releases away from a host without a slot, until :meth:`end_drain`."""
         with self._lock:
             if release := self._release_on(host):
+                self._awaiting_drain.add(host)
                 return release
+            self._awaiting_drain.discard(host)
             self._draining.add(host)
             return True
 
     def end_drain(self, host: str) -> None:
         with self._lock:
+            self._awaiting_drain.discard(host)
             self._draining.discard(host)
 
     def _release_on(self, host: str) -> Pending | None:

@@ -179,6 +179,7 @@ class ProviderProcess:
                 self._ctx = replace(
                     opened,
                     before_erase=self._before_erase,
+                    declared_minimums=self._declared_minimums,
                     saved_host_key=keys.in_state,
                     expected_host_key=keys.expected,
                     last_plans=partial(read_last_plans, owner),
@@ -302,6 +303,11 @@ class ProviderProcess:
         if access:
             for feature in used_features(ctx.fleet.hosts.values()).values():
                 feature.before_erase(ctx, access)
+
+    def _declared_minimums(self, ctx: Context, cluster: str) -> dict[str, int]:
+        from metalswarm.volumes.records.hosts import read_declared
+
+        return read_declared(ctx, cluster).minimums if cluster in ctx.fleet.clusters else {}
 
     def _has_begun_hosts(self) -> bool:
         with self._lock:

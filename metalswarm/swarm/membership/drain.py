@@ -20,6 +20,7 @@ from metalswarm.swarm.health.tasks import TaskHealth
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.membership.nodes import change
 from metalswarm.swarm.redundancy.guard import ReplicaGuard
+from metalswarm.swarm.redundancy.observe import read_redundancy
 from metalswarm.swarm.spec import DRAINED_LABEL, HOST_LABEL, NodeSpec, SwarmRecord
 from metalswarm.swarm.state import node_of, observe_view, read_node
 from metalswarm.swarm.supervision.advice import advise, read_swarm
@@ -30,6 +31,7 @@ from metalswarm.swarm.tasks.placement import (
     Service,
     Stuck,
     cause_of,
+    is_forced,
     left_on,
     not_elsewhere,
     only_here,
@@ -43,6 +45,7 @@ __all__ = [
     "WorkLeft",
     "await_empty",
     "await_failed",
+    "await_moved_replicas",
     "await_parting",
     "await_whole",
     "drain",
@@ -136,6 +139,33 @@ def await_empty(
         interval=0.5,
         host=host,
     )
+
+
+def await_moved_replicas(
+    ctx: Context,
+    cluster: str,
+    manager: DockerApi,
+    node: str,
+    *,
+    deadline: Deadline,
+    host: str,
+    steady: Collection[str] | None = None,
+) -> None:
+    """Wait while services with a minimum replace the replicas of a drained node. :func:`await_empty` judges the result.
+
+    :param deadline: of the drain. A replica that is starting by then has the deadline `move` to copy its data.
+    """
+    health = TaskHealth(ctx)
+
+    def probe() -> bool | Pending:
+        counts = (count for count in read_redundancy(ctx, cluster, manager) if count.service.replicas)
+        awaited = {count.service.name for count in counts if count.under_way or not deadline.passed}
+        tasks = _tasks(manager, node, steady, health) if awaited else []
+        moving = [task for task in tasks if task.service in awaited and not task.homeless]
+        return Pending(_shown(moving), last=False) if moving else True
+
+    copying = ctx.run.deadline(ctx.fleet.deadlines.move)
+    wait_until("its replicas are healthy on other nodes", probe, deadline=copying, host=host)
 
 
 def _release(manager: DockerApi, stuck: Sequence[Stuck], host: str) -> str:
@@ -268,6 +298,8 @@ def await_parting(
     :param own: API of the node's own engine.
     :raises WorkLeft: the node is not empty, and `on_stuck` is wait or stop. With stop, the node is active again.
     """
+    if not is_forced(ctx.fleet, spec.host, spec.cluster, spec.on_stuck):
+        await_moved_replicas(ctx, spec.cluster, manager, node, deadline=deadline, host=spec.host)
     with _following_policy(ctx, spec, manager, node):
         await_empty(
             manager,
@@ -320,7 +352,7 @@ def drain_replaced(
     """
     placed: set[str] = set()
     last: list[Replicas] = []
-    guard, health = ReplicaGuard(ctx, manager, host), TaskHealth(ctx)
+    guard, health = ReplicaGuard(ctx, cluster, manager, host), TaskHealth(ctx)
 
     def probe() -> bool | Pending:
         nonlocal last

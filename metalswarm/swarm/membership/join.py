@@ -52,11 +52,11 @@ from metalswarm.swarm.supervision.steady import read_steady_globals
 from metalswarm.swarm.tasks.placement import is_forced
 from metalswarm.wait import Deadline, Pending, wait_until
 
-__all__ = ["change_role", "ensure_node"]
+__all__ = ["await_role", "ensure_node"]
 
 
-def change_role(own: OwnEngine, manager: DockerApi, node: str, role: Role, *, deadline: Deadline) -> bool:
-    """Change a node's role, and wait until the managers and the node's certificate confirm it.
+def await_role(own: OwnEngine, manager: DockerApi, node: str, role: Role, *, deadline: Deadline) -> bool:
+    """Wait until the managers and the node's certificate confirm its new role.
 
     Until its restart an engine uses only the manager address that it joined through. If that host is no manager any
     more, a promotion fails. A demotion fails too if the worker certificate takes longer than 30 s.
@@ -67,7 +67,6 @@ def change_role(own: OwnEngine, manager: DockerApi, node: str, role: Role, *, de
     Source: swarmkit, node/node.go (runManager, superviseManager); moby, daemon/cluster/noderunner.go.
     """
     host = own.ssh.access.host
-    ask_role(manager, node, role, deadline=deadline, host=host)
 
     def probe() -> bool | Pending:
         local = own.look()
@@ -282,13 +281,21 @@ class _Member:
             return self._join(manager, observe_view(manager), deadline)
         assert local.node is not None
         assert isinstance(move, Promote | Demote)
-        # A service may be constrained to the old role.
-        guard = ReplicaGuard.for_change(self.ctx, manager, local.node, lambda now: replace(now, role=self.spec.role))
-        guard.carry_out(self.spec.cluster, lambda: None, is_forced=self._is_forced)
-        self._record(Verb.PROMOTE if isinstance(move, Promote) else Verb.DEMOTE)
+        self._ask_role(manager, local.node, Verb.PROMOTE if isinstance(move, Promote) else Verb.DEMOTE)
         limit = deadline.within(self.ctx.fleet.deadlines.swarm)
-        changed = change_role(self.own, manager, local.node, self.spec.role, deadline=limit)
+        changed = await_role(self.own, manager, local.node, self.spec.role, deadline=limit)
         return Pending(f"became {self.spec.role}" if changed else "its engine is in error after the change of role")
+
+    def _ask_role(self, manager: DockerApi, node: str, verb: Verb) -> None:
+        """Request the new role, after the services that are constrained to the old role can do without the node."""
+        ctx, role = self.ctx, self.spec.role
+
+        def write() -> None:
+            self._record(verb)
+            ask_role(manager, node, role, deadline=ctx.run.deadline(ctx.fleet.deadlines.swarm), host=self.host)
+
+        guard = ReplicaGuard.for_change(ctx, self.spec.cluster, manager, node, lambda now: replace(now, role=role))
+        guard.carry_out(write, is_forced=self._is_forced)
 
     @property
     def _detects_mtu(self) -> bool:
@@ -391,11 +398,11 @@ class _Member:
 
         if self.spec.availability == "drain" and node.availability != "drain":
             images_before_drain(ctx, cluster, manager, node.id, host=self.host)
-            ReplicaGuard(ctx, manager, self.host).carry_out(cluster, write, is_forced=self._is_forced)
+            ReplicaGuard(ctx, cluster, manager, self.host).carry_out(write, is_forced=self._is_forced)
         elif node.labels and labels != node.labels:
             images_before_drain(ctx, cluster, manager, node.id, host=self.host, labels=labels)
-            guard = ReplicaGuard.for_change(ctx, manager, node.id, lambda now: replace(now, labels=labels))
-            guard.carry_out(cluster, write, is_forced=self._is_forced)
+            guard = ReplicaGuard.for_change(ctx, cluster, manager, node.id, lambda now: replace(now, labels=labels))
+            guard.carry_out(write, is_forced=self._is_forced)
         else:
             write()
 

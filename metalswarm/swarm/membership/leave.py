@@ -314,7 +314,7 @@ class _Leaver:
             return
         images_before_drain(ctx, spec.cluster, manager, node, host=self.host, on_stuck=spec.on_stuck)
         if not is_forced(ctx.fleet, self.host, spec.cluster, spec.on_stuck):
-            ReplicaGuard(ctx, manager, self.host).await_catch_up()
+            ReplicaGuard(ctx, spec.cluster, manager, self.host).await_catch_up()
 
     def _await_worker(self, api: DockerApi | None, *, deadline: Deadline) -> None:
         assert api is not None

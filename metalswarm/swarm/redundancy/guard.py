@@ -31,6 +31,7 @@ class ReplicaGuard:
     """
 
     ctx: Context
+    cluster: str
     manager: DockerApi
     host: str
     after: NodeCandidate | None = None
@@ -38,15 +39,15 @@ class ReplicaGuard:
 
     @classmethod
     def for_change(
-        cls, ctx: Context, manager: DockerApi, node: str, change: Callable[[NodeCandidate], NodeCandidate]
+        cls, ctx: Context, cluster: str, manager: DockerApi, node: str, change: Callable[[NodeCandidate], NodeCandidate]
     ) -> ReplicaGuard:
         """Return the guard for new labels or a new role of a node."""
         found = next((one for one in read_candidates(manager) if one.id == node), None)
-        return cls(ctx, manager, found.host, change(found)) if found else cls(ctx, manager, "")
+        return cls(ctx, cluster, manager, found.host, change(found)) if found else cls(ctx, cluster, manager, "")
 
     def obstacle(self) -> Pending | None:
         """Ask the swarm and the hosts. Return None if no service needs the host."""
-        counts = read_redundancy(self.ctx, self.manager)
+        counts = read_redundancy(self.ctx, self.cluster, self.manager)
         self.needed = [
             count for count in counts if count.needs(self.host) and not (self.after and fits(count.service, self.after))
         ]
@@ -73,7 +74,7 @@ class ReplicaGuard:
 
         wait_until(_WHAT, probe, deadline=self.ctx.run.deadline(self.ctx.fleet.deadlines.move), host=self.host)
 
-    def carry_out(self, cluster: str, change: Callable[[], None], *, is_forced: bool) -> None:
+    def carry_out(self, change: Callable[[], None], *, is_forced: bool) -> None:
         """Make a change that stops replicas, as soon as they can be spared.
 
         :param is_forced: also make it after the deadline `drain`.
@@ -85,7 +86,7 @@ class ReplicaGuard:
 
         def probe() -> bool | Pending:
             # Two hosts could otherwise each count on the other one.
-            with cluster_lock("drain", cluster, host=self.host, deadline=deadline):
+            with cluster_lock("drain", self.cluster, host=self.host, deadline=deadline):
                 if pending := self.obstacle():
                     return replace(pending, last=False) if is_forced else pending
                 change()
@@ -111,7 +112,9 @@ def changing_hosts(ctx: Context) -> set[str]:
     return {*slots.changing(ctx.fleet.hosts), *slots.reinstalling.copy()} - slots.failures()
 
 
-def await_started(ctx: Context, manager: DockerApi, host: str, services: Collection[str] | None = None) -> None:
+def await_started(
+    ctx: Context, cluster: str, manager: DockerApi, host: str, services: Collection[str] | None = None
+) -> None:
     """Wait while a replica of these services is starting on a host. The caller judges the result.
 
     :param services: IDs; default: all.
@@ -119,7 +122,9 @@ def await_started(ctx: Context, manager: DockerApi, host: str, services: Collect
     appearing, health = ctx.run.deadline(_APPEAR_SECONDS), TaskHealth(ctx)
 
     def probe() -> bool | Pending:
-        counts = [one for one in read_redundancy(ctx, manager) if services is None or one.service.id in services]
+        counts = [
+            one for one in read_redundancy(ctx, cluster, manager) if services is None or one.service.id in services
+        ]
         restart_unlisted(health, manager, counts)
         also = () if appearing.passed else (Health.MISSING,)
         names = [count.service.name for count in counts if host in count.under_way | count.hosts(*also)]

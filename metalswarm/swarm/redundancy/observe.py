@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from metalswarm.compose.services.min_replicas import minimum_in
+from metalswarm.compose.services.min_replicas import MIN_REPLICAS, minimum_in
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.swarm.health.containers import read_health
@@ -22,9 +22,27 @@ def minimum_of(entry: _Entry) -> int:
     return minimum_in(entry["Spec"].get("Labels") or {})
 
 
-def read_redundancy(ctx: Context, manager: DockerApi) -> list[Redundancy]:
+def with_minimum(entry: _Entry, minimum: int) -> _Entry:
+    labels = {**(entry["Spec"].get("Labels") or {}), MIN_REPLICAS: str(minimum)}
+    return {**entry, "Spec": {**entry["Spec"], "Labels": labels}}
+
+
+def guarded_services(ctx: Context, cluster: str, entries: Iterable[_Entry]) -> list[_Entry]:
+    """Return the services that have a minimum in the swarm or in their files, each with the higher one.
+
+    An update may change a host before it has deployed the files.
+    """
+    guarded = []
+    for entry in entries:
+        declared = ctx.declared_minimums(ctx, cluster).get(entry["Spec"]["Name"], 0)
+        if minimum := max(minimum_of(entry), declared):
+            guarded.append(with_minimum(entry, minimum))
+    return guarded
+
+
+def read_redundancy(ctx: Context, cluster: str, manager: DockerApi) -> list[Redundancy]:
     """Count the replicas of the services that have a minimum."""
-    entries = [*filter(minimum_of, manager.services())]
+    entries = guarded_services(ctx, cluster, manager.services())
     if not entries:
         return []
     return count_replicas(

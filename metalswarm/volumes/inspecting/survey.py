@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from metalswarm.compose.services.volumes import Consumer
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError
+from metalswarm.swarm.redundancy.observe import minimum_of
 from metalswarm.volumes.decisions.plan import find_groups, unbound_data
 from metalswarm.volumes.decisions.snapshots import restored_from
 from metalswarm.volumes.records.hosts import RunNotes, list_hosts
@@ -57,7 +58,14 @@ def survey(ctx: Context, cluster: str, seen: Seen, last: Known, *, ask_hosts: bo
         devices=facts.devices,
         homes=_homes(ctx, cluster, seen, last, ask_hosts=ask_hosts),
         replaced=_replaced(ctx, seen, last),
+        replicas=_hosts_of_replicas(seen),
     )
+
+
+def _hosts_of_replicas(seen: Seen) -> dict[str, tuple[str, ...]]:
+    services = (service for service in seen.consumers if minimum_of(seen.entries[service.name]))
+    volumes = (volume for service in services for volume in service.written)
+    return {volume: tuple(sorted(seen.ever_on(seen.writers_of(volume)))) for volume in volumes}
 
 
 def _ask_hosts(ctx: Context, seen: Seen, last: Known) -> _HostFacts:

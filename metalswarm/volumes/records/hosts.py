@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, field, replace
 
+from metalswarm.compose.services.min_replicas import minimums_in
 from metalswarm.compose.services.volumes import Consumer, consumers_in, custom_volumes
 from metalswarm.compose.syntax.constraints import facts_of
 from metalswarm.context import Context
@@ -25,12 +26,14 @@ class Declared:
     :ivar custom: volumes with another driver or mount options.
     :ivar idle: services with `replicas: 0`.
     :ivar related: for each volume, the volumes whose host it prefers when it is new.
+    :ivar minimums: of healthy replicas, by service.
     """
 
     services: list[Consumer]
     custom: set[str]
     idle: set[str]
     related: dict[str, frozenset[str]]
+    minimums: dict[str, int]
 
 
 @dataclass
@@ -80,6 +83,7 @@ def read_declared(ctx: Context, cluster: str) -> Declared:
                 if int((service.get("deploy") or {}).get("replicas", 1)) == 0
             },
             related=find_related(stacks),
+            minimums={name: count for stack in stacks.items() for name, count in minimums_in(*stack).items()},
         )
     return declared[cluster]
 

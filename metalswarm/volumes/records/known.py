@@ -33,6 +33,7 @@ class Known:
     :ivar homes: by volume, the hosts to which it was bound, until they answer that they have no usable copy.
     :ivar rivals: by volume, the hosts with different copies, until an update has found the current one.
     :ivar replaced: by host, the volumes whose copy there was replaced by a backup, until the host answers without it.
+    :ivar replicas: by volume of a service with a minimum, the hosts on which that service has run.
     """
 
     members: str = ""
@@ -47,6 +48,7 @@ class Known:
     homes: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     rivals: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     replaced: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    replicas: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
 
 
 def digest_members(fleet: Fleet, cluster: str) -> str:
@@ -81,8 +83,8 @@ def count_data(fleet: Fleet, root: Path) -> Counter[str]:
 
 def forget_homes(fleet: Fleet, cluster: str, root: Path) -> None:
     """Note that a cluster is deleted on purpose, so that its volumes do not hold up a new one."""
-    if (known := read_known(fleet, cluster, root)).homes or known.rivals:
-        write_known(fleet, cluster, root, replace(known, homes={}, rivals={}))
+    if (known := read_known(fleet, cluster, root)).homes or known.rivals or known.replicas:
+        write_known(fleet, cluster, root, replace(known, homes={}, rivals={}, replicas={}))
 
 
 def write_known(fleet: Fleet, cluster: str, root: Path, known: Known) -> None:

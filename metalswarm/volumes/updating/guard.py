@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
 from metalswarm.cluster.quorum import Rule, may_restart, waives
@@ -191,13 +191,13 @@ def before_erase(ctx: Context, host: str, access: Access | None) -> None:
     notes = ctx.shared(RunNotes)
     if host in notes.replicated:
         stock = _ask_host(ctx, host, access) if access else None
-        refuse(ctx, _last_copies(ctx, host, stock, [seen for _, seen in _close_node(ctx, host).values()]))
+        refuse(ctx, last_copies(ctx, host, stock, _answers(ctx, _close_node(ctx, host))))
     if host in notes.cleared:
         return
     swarms = _close_node(ctx, host)
     for cluster, (_, seen) in swarms.items():
         recall(ctx, cluster, witnesses_of(seen))
-    refuse(ctx, erased_data(ctx, host, access, [seen for _, seen in swarms.values()]))
+    refuse(ctx, erased_data(ctx, host, access, _answers(ctx, swarms)))
     for cluster, (swarm, seen) in swarms.items():
         if seen.node_of(host):  # it has not left, so Swarm will start its tasks elsewhere
             _await_spare_vote(Record(ctx, cluster, swarm), host)
@@ -226,18 +226,19 @@ def _await_spare_vote(record: Record, host: str) -> None:
 
 
 def erased_data(
-    ctx: Context, host: str, access: Access | None, swarms: Collection[Seen], *, leaving: bool = False
+    ctx: Context, host: str, access: Access | None, answers: Mapping[str, Seen | None], *, leaving: bool = False
 ) -> list[Doubt]:
     """Return the data that an installation of a host would destroy.
 
-    :param swarms: those of the settings that answer.
+    :param answers: by cluster; None if no manager answers.
     :param leaving: the host is about to leave its swarm, and the preview has named the data that does not move.
     """
+    swarms = [seen for seen in answers.values() if seen]
     if access and (stock := _ask_host(ctx, host, access)):
         census = _with_other_ends_of_moves(ctx, host, stock)
         wanted = _wanted(ctx) if stock.copies else []
         doubts = at_risk(Erasure(host, census, swarms, wanted, leaving), ctx.fleet)
-        doubts += _last_copies(ctx, host, stock, swarms)
+        doubts += last_copies(ctx, host, stock, answers)
         if doubts and (owner := other_owner(ctx, access, stock)):
             why = f"belongs to the stack {owner}, which has left it on {host}. An installation would erase it"
             cure = f"save the data if {owner} needs it. To delete it for good, run `metalswarm volume purge {host}`"
@@ -248,11 +249,11 @@ def erased_data(
     for swarm in swarms:
         if host in swarm.unasked:
             doubts += unseen_copies(host, swarm, _wanted(ctx) or (), ctx.fleet.limits)
-    return doubts + _last_copies(ctx, host, None, swarms)
+    return doubts + last_copies(ctx, host, None, answers)
 
 
-def _last_copies(ctx: Context, host: str, stock: Stock | None, swarms: Collection[Seen]) -> list[Doubt]:
-    return [doubt for seen in swarms for doubt in last_copies(ctx, host, stock, seen)]
+def _answers(ctx: Context, swarms: Mapping[str, tuple[str | None, Seen]]) -> dict[str, Seen | None]:
+    return {cluster: swarms[cluster][1] if cluster in swarms else None for cluster in ctx.fleet.clusters}
 
 
 def _ask_host(ctx: Context, host: str, access: Access) -> Stock | None:

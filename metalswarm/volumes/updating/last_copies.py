@@ -2,45 +2,125 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 
+from metalswarm.compose.services.volumes import Consumer
+from metalswarm.compose.syntax.constraints import facts_of
 from metalswarm.context import Context
+from metalswarm.errors import ClusterError
 from metalswarm.settings.spec import Fleet
-from metalswarm.swarm.redundancy.count import Redundancy
-from metalswarm.swarm.redundancy.observe import count_replicas, minimum_of
+from metalswarm.swarm.redundancy.observe import count_replicas, guarded_services
 from metalswarm.volumes.decisions.doubts import Doubt, give_up, is_abandoned
+from metalswarm.volumes.records.hosts import RunNotes, read_declared
+from metalswarm.volumes.records.known import read_known
 from metalswarm.volumes.records.observe import Seen, consumer_of
+from metalswarm.volumes.spec import Host
 from metalswarm.volumes.stock.census_spec import DATA, Stock
 
 
-def has_minimums(seen: Seen) -> bool:
-    return any(map(minimum_of, seen.entries.values()))
+@dataclass(frozen=True)
+class _Shortage:
+    """A volume that is not known to have enough healthy replicas on other hosts.
+
+    :ivar is_suspected: the host counts as having a copy if it does not answer.
+    """
+
+    volume: str
+    why: str
+    cure: str
+    is_suspected: bool
 
 
-def last_copies(ctx: Context, host: str, stock: Stock | None, seen: Seen) -> list[Doubt]:
-    """Return the copies on a host whose services have too few healthy replicas on other hosts.
+def last_copies(ctx: Context, host: str, stock: Stock | None, answers: Mapping[str, Seen | None]) -> list[Doubt]:
+    """Return the copies on a host whose services are not known to have enough healthy replicas on other hosts.
 
     :param stock: None if the host does not answer.
+    :param answers: by cluster; None if no manager answers.
     """
-    counts = count_replicas(ctx, seen.entries.values(), seen.tasks, seen.nodes)
-    short = (count for count in counts if not count.holds_without(host))
-    return [doubt for count in short for doubt in _doubts(ctx.fleet, host, stock, seen, count)]
+    if stock and not stock.copies:
+        return []
+    shortages: list[_Shortage] = []
+    for cluster, seen in answers.items():
+        if seen:
+            shortages += [*_below_minimum(ctx, cluster, host, seen), *_not_deployed(ctx, cluster, host, seen)]
+        else:
+            shortages += _uncounted(ctx, cluster, host, stock)
+    return [doubt for shortage in shortages if (doubt := _doubt(ctx.fleet, host, stock, shortage))]
 
 
-def _doubts(fleet: Fleet, host: str, stock: Stock | None, seen: Seen, count: Redundancy) -> Iterator[Doubt]:
-    name = count.service.name
-    if stock is None and not _may_have_run(fleet, host, seen, name):
-        return
-    for volume in consumer_of(seen.entries[name]).written:
-        filled = (copy for copy in stock.copies if copy.kind is DATA and copy.filled) if stock else ()
-        copies = tuple(copy for copy in filled if copy.volume == volume)
-        if (stock and not copies) or is_abandoned(fleet.limits.abandon, host, [volume]):
+def _below_minimum(ctx: Context, cluster: str, host: str, seen: Seen) -> Iterator[_Shortage]:
+    """Yield the volumes of the swarm's services that have too few healthy replicas."""
+    for count in count_replicas(ctx, guarded_services(ctx, cluster, seen.entries.values()), seen.tasks, seen.nodes):
+        if count.holds_without(host):
             continue
-        why = (
-            f"{'has' if copies else 'may have'} one of its last copies on {host}, which an installation would erase: "
-            f"{name} has {count.describe(without=host)}"
-        )
-        yield Doubt(why, count.cure, (host,), (give_up([host], [volume]),), copies, what=f"volume {volume}")
+        service = consumer_of(seen.entries[count.service.name])
+        why = f"{service.name} has {count.describe(without=host)}"
+        # A service that was restored or created again has no tasks that tell where its data is.
+        is_suspected = _may_have_run(ctx.fleet, host, seen, service.name) or _fitted(ctx.fleet, cluster, host, service)
+        yield from (_Shortage(volume, why, count.cure, is_suspected) for volume in service.written)
+
+
+def _not_deployed(ctx: Context, cluster: str, host: str, seen: Seen) -> Iterator[_Shortage]:
+    """Yield the volumes of the Compose files whose services the swarm lacks, as it may after a restore."""
+    was_checked = host in ctx.shared(RunNotes).cleared
+    if was_checked or not (seen.node_of(host) or _may_belong(ctx.fleet, cluster, host)):
+        return
+    for service in _declared(ctx, cluster):
+        why = f"the swarm has no replica of {service.name} that uses the volume"
+        cure = f"undo the edit that reinstalls {host}, and run `pulumi up --refresh`, which deploys {service.name}"
+        for volume in service.written:
+            if service.name not in seen.writers_of(volume):
+                yield _Shortage(volume, why, cure, _fitted(ctx.fleet, cluster, host, service))
+
+
+def _uncounted(ctx: Context, cluster: str, host: str, stock: Stock | None) -> list[_Shortage]:
+    """Return the volumes of a cluster without a manager, from the data directory and from the Compose files."""
+    fleet, services = ctx.fleet, []
+    if _may_belong(fleet, cluster, host) and (stock or _is_reinstalled(fleet, host)):
+        try:
+            services = _declared(ctx, cluster)
+        except ClusterError as error:  # without Docker on this machine, only a manager can read the files
+            ctx.run.progress(f"{host}: only the data directory can tell whether it has replicas ({error.brief})")
+    suspected = {volume for volume, hosts in read_known(fleet, cluster, ctx.folder).replicas.items() if host in hosts}
+    suspected.update(*(service.written for service in services if _fitted(fleet, cluster, host, service)))
+    volumes = suspected.union(*(service.written for service in services))
+    why = f"no manager of {fleet.clusters[cluster].name} answers, so the other replicas cannot be counted"
+    cure = f"undo the edit that installs {host}, and run `pulumi up --refresh`, which starts the hosts from their disks"
+    return [_Shortage(volume, why, cure, volume in suspected) for volume in sorted(volumes)]
+
+
+def _declared(ctx: Context, cluster: str) -> list[Consumer]:
+    declared = read_declared(ctx, cluster)
+    return [service for service in declared.services if service.name in declared.minimums]
+
+
+def _doubt(fleet: Fleet, host: str, stock: Stock | None, shortage: _Shortage) -> Doubt | None:
+    volume = shortage.volume
+    filled = (copy for copy in stock.copies if copy.kind is DATA and copy.filled) if stock else ()
+    copies = tuple(copy for copy in filled if copy.volume == volume)
+    may_have_copy = bool(copies) if stock else shortage.is_suspected
+    if not may_have_copy or is_abandoned(fleet.limits.abandon, host, [volume]):
+        return None
+    has = "has" if copies else "may have"
+    why = f"{has} one of its last copies on {host}, which an installation would erase: {shortage.why}"
+    return Doubt(why, shortage.cure, (host,), (give_up([host], [volume]),), copies, what=f"volume {volume}")
+
+
+def _may_belong(fleet: Fleet, cluster: str, host: str) -> bool:
+    """Return False for a member of another cluster, which may have a volume with the same name."""
+    return host not in fleet.hosts or fleet.hosts[host].cluster in (None, cluster)
+
+
+def _is_reinstalled(fleet: Fleet, host: str) -> bool:
+    return host in fleet.hosts and fleet.hosts[host].generation > 1
+
+
+def _fitted(fleet: Fleet, cluster: str, host: str, service: Consumer) -> bool:
+    """Return True if a member has had an earlier system, and meets the constraints of a service."""
+    if not _is_reinstalled(fleet, host) or fleet.hosts[host].cluster != cluster:
+        return False
+    return Host(host, None, facts_of(fleet.hosts[host])).fits([service])
 
 
 def _may_have_run(fleet: Fleet, host: str, seen: Seen, service: str) -> bool:

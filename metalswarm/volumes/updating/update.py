@@ -16,6 +16,7 @@ from metalswarm.settings.spec import Availability, Moment
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.membership.drain import needed_services
 from metalswarm.swarm.record import open_record
+from metalswarm.swarm.redundancy.observe import guarded_services
 from metalswarm.swarm.tasks.placement import cause_of
 from metalswarm.volumes.decisions.plan import released
 from metalswarm.volumes.inspecting.gaps import gaps_of_images
@@ -41,7 +42,6 @@ from metalswarm.volumes.updating.guard import (
     refuse_redefined,
     roaming,
 )
-from metalswarm.volumes.updating.last_copies import has_minimums
 from metalswarm.volumes.updating.placing import place_groups, place_new, prepare_restores
 from metalswarm.wait import Pending, wait_until
 
@@ -170,7 +170,7 @@ class ClusterVolumes:
             self._notes.vacated.update(node.id for node in seen.nodes if node.host == host)
             if host in self._notes.erased:
                 self._notes.cleared.add(host)
-                if has_minimums(seen):
+                if guarded_services(self._ctx, self._cluster, seen.entries.values()):
                     self._notes.replicated.add(host)
             self._notes.erased.discard(host)
             if left := [what for what, hosts in self._remember().unbound.items() if host in hosts]:
@@ -375,7 +375,7 @@ class ClusterVolumes:
                 return pending
             if leaving in self._notes.erased:
                 seen = record.look()
-                doubts = erased_data(ctx, host, ctx.access(host), [seen], leaving=True)
+                doubts = erased_data(ctx, host, ctx.access(host), {self._cluster: seen}, leaving=True)
                 if doubts and (busy := [one.host for one in seen.bindings.values() if is_busy(ctx, one.host)]):
                     return Pending(f"{busy[0]} is being changed, and may have the current copy of a volume")
                 refuse(ctx, doubts)

@@ -89,7 +89,13 @@ class Swarm:
 def empty(swarm: Swarm, slots: RolloutSlots | None = None, *, seconds: float = 0.0) -> Swarm:
     """Drain node a of a swarm."""
     fleet = SimpleNamespace(clusters={}, facts=lambda host: None)
-    ctx: Any = SimpleNamespace(run=Run(), slots=slots or RolloutSlots(), fleet=fleet, shared=lambda kind: kind())
+    ctx: Any = SimpleNamespace(
+        declared_minimums=lambda *_: {},
+        run=Run(),
+        slots=slots or RolloutSlots(),
+        fleet=fleet,
+        shared=lambda kind: kind(),
+    )
     manager: Any = swarm
     drain_replaced(ctx, "blue", manager, "a", swarm.drain, deadline=ctx.run.deadline(seconds), host="n4")
     return swarm
