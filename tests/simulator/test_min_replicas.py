@@ -246,10 +246,12 @@ def test_a_release_lets_a_host_get_the_label_that_it_waits_for(user):
 
 
 @pytest.mark.parametrize("edit", ["reboot web", "remove {host}"])
-def test_a_replica_that_moves_has_time_to_copy_its_data(start, edit):
+def test_a_replica_that_moves_has_time_to_copy_its_data(start, edit, monkeypatch):
     user = start("small")
     user.play("remove-stack a; replicated")
     user.pg["deploy"] |= {"mode": "replicated", "replicas": 3, "placement": {"max_replicas_per_node": 1}}
     user.succeeds("up")
+    if edit.startswith("remove"):  # also longer than the other steps of a removal may take
+        monkeypatch.setattr("tests.simulator.swarm.CLONE_SECONDS", 5000.0)
     user.succeeds(f"{edit.format(host=max(healthy_hosts(user.world)))}; up")
     assert len(healthy_hosts(user.world)) == 3

@@ -144,6 +144,8 @@ class _Leaver:
         """
         limits = self.ctx.fleet.deadlines
         whole = limits.swarm if self.destroying_cluster else timeout(self.ctx, self.spec.cluster) + limits.drain
+        if self.swarm and not self.destroying_cluster and self.ctx.declared_minimums(self.ctx, self.spec.cluster):
+            whole += limits.move  # the successor of its replica may have to copy all data
         deadline = self.ctx.run.deadline(whole)
         left: bool = wait_until(
             f"has left the swarm {self.spec.cluster}",
