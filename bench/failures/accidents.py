@@ -10,6 +10,7 @@ from bench.failures.roles import arrange, others, swarm_leader
 from bench.failures.sites import TwoSites
 from lab.bmc.client import PowerAct
 from tests.lab.replicated.site import HOSTS
+from tests.lab.stack import ApiRefusedError
 from tests.waiting import wait_for
 
 # How long each fault lasts. One host stays away for longer than a failover takes.
@@ -66,7 +67,13 @@ def restart_consul_in_turn(sites: TwoSites, observation: Observation) -> None:
 
 
 def _await_consul(sites: TwoSites, host: str) -> None:
-    wait_for(f"Consul on {host} has a leader", lambda: bool(sites.stack.consul("/v1/status/leader", host=host)))
+    def has_leader() -> bool:
+        try:
+            return bool(sites.stack.consul("/v1/status/leader", host=host))
+        except ApiRefusedError:
+            return False
+
+    wait_for(f"Consul on {host} has a leader", has_leader)
 
 
 def stop_consul(sites: TwoSites, observation: Observation) -> None:
