@@ -29,7 +29,8 @@ class Event:
     loses_all_copies: bool = False
 
     def is_met_by(self, row: Row) -> bool:
-        return row.replicated.pause <= self.goal and (self.loses_all_copies or not row.replicated.lost)
+        damage = row.replicated
+        return damage.pause <= self.goal and (self.loses_all_copies or not (damage.lost or damage.commands))
 
 
 EVENTS = {

@@ -34,6 +34,14 @@ fail() {
     exit 1
 }
 
+# After a network outage, Swarm starts a new container before it has stopped the old one on the same volume.
+# PostgreSQL's own lock does not work between containers.
+start() {
+    [ "$PGUSER" != replicator ] || fail "DB_USER cannot be replicator, which is the role of the replicas"
+    configure
+    exec flock --no-fork /var/lib/postgresql/data patroni /etc/database/patroni.yaml
+}
+
 ask() { curl --fail --silent --max-time 5 "http://127.0.0.1:8008/$1"; }
 
 streams() { ask "replica$1" | grep '"replication_state": "streaming"' >/dev/null; }
@@ -94,20 +102,32 @@ dump_once() {
     psql --no-align --tuples-only --command 'SELECT datname FROM pg_database WHERE NOT datistemplate' |
         while IFS= read -r name; do
             PGDATABASE=$name pg_dump --format custom --compress 0 --file .partial
-            mv .partial "./$name.dump"
+            mv .partial "./$(printf %s "$name" | sed 's|%|%25|g; s|/|%2F|g').dump"
         done
 }
 
 # One transaction, which pg_restore commits only after the whole dump.
 load() {
+    for option; do
+        case $option in
+        --no-owner | --no-acl) ;;
+        *) fail "load replaces the whole database, and accepts only --no-owner and --no-acl, not $option" ;;
+        esac
+    done
     file=$(mktemp)
     trap 'rm -f "$file"' EXIT
     cat >"$file"
     source=$(pg_restore --list "$file" | sed -n 's/^; *dbname: //p')
     [ "$source" = "$PGDATABASE" ] || fail "this is a dump of the database $source, not of $PGDATABASE; nothing was changed"
     {
-        echo 'BEGIN; SET LOCAL client_min_messages = error; DROP SCHEMA public CASCADE;'
-        echo 'CREATE SCHEMA public AUTHORIZATION pg_database_owner; GRANT USAGE ON SCHEMA public TO PUBLIC;'
+        cat <<'SQL'
+BEGIN;
+SET LOCAL client_min_messages = error;
+SELECT format('DROP SCHEMA IF EXISTS %I CASCADE', nspname) FROM pg_namespace
+    WHERE nspname !~ '^pg_' AND nspname <> 'information_schema' \gexec
+CREATE SCHEMA public AUTHORIZATION pg_database_owner;
+GRANT USAGE ON SCHEMA public TO PUBLIC;
+SQL
         pg_restore --single-transaction --clean --if-exists --file - "$@" "$file"
     } | psql --host db --quiet --set ON_ERROR_STOP=1 --output /dev/null
 }
@@ -115,7 +135,7 @@ load() {
 command=${1:-}
 [ $# = 0 ] || shift
 case $command in
-start) configure; exec patroni /etc/database/patroni.yaml ;;
+start) start ;;
 ctl) configure; exec patronictl --config-file /etc/database/patroni.yaml "$@" ;;
 psql) exec psql --host db "$@" ;;
 check) check ;;
@@ -125,6 +145,6 @@ dump) dump ;;
 dump-once) dump_once ;;
 load) load "$@" ;;
 *) fail "usage: database psql [OPTION...]   run psql on the primary
-       database load [OPTION...]   replace the database with the dump on standard input; options of pg_restore
+       database load [OPTION...]   replace the database with the dump on standard input; --no-owner, --no-acl
        database ctl COMMAND        run patronictl, for example with list or switchover" ;;
 esac

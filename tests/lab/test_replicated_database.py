@@ -65,6 +65,12 @@ def test_wagtail_runs_on_three_copies(site: ReplicatedSite) -> None:
     assert site.database("ctl list").count("streaming") == 2
 
 
+def test_a_second_container_on_a_volume_waits_for_the_first(site: ReplicatedSite) -> None:
+    image = f"$(docker inspect --format '{{{{.Image}}}}' {site.container})"
+    run = f"docker run --rm --network none --volume cms_postgres:/data {image}"
+    assert site.stack.ssh("n1", f"{run} flock --nonblock --conflict-exit-code 75 /data true; echo $?") == "75"
+
+
 @pytest.mark.usefixtures("no_write_is_lost")
 def test_a_power_cut_of_the_primary(site: ReplicatedSite, writes: Writes) -> None:
     host = site.stack.lab.host(primary := site.primary())
@@ -148,14 +154,17 @@ def test_a_primary_that_restarts_without_replicas_accepts_no_write(site: Replica
 def test_a_dump_undoes_a_dropped_table_and_a_cut_dump_changes_nothing(site: ReplicatedSite) -> None:
     type_, dump = site.stack.shell, "/var/lib/postgresql/data/wagtail.dump"
     site.database("psql -c 'CREATE TABLE precious AS SELECT 42 AS answer'")
+    site.database("psql -c 'CREATE SCHEMA app; CREATE TABLE app.kept ()' -c 'CREATE DATABASE \"a/b\"'")
     type_("metalswarm run --write-volumes postgres-dump")
-    site.database("psql -c 'DROP TABLE precious; CREATE TABLE later ()'")
+    site.database("psql -c 'DROP TABLE precious; CREATE TABLE app.later ()'")
     tables = "psql -Atc \"SELECT tablename FROM pg_tables WHERE tablename IN ('precious', 'later')\""
 
     type_(f"metalswarm run -T postgres-dump cat {dump} >wagtail.dump")
     assert type_("head -c -200 wagtail.dump | metalswarm exec -T postgres database load || echo failed") == "failed"
     type_(f"metalswarm run -T postgres-dump cat {dump.replace('wagtail', 'postgres')} >other.dump")
     assert "not of wagtail" in type_("metalswarm exec -T postgres database load <other.dump 2>&1 || true")
+    assert "whole database" in type_("metalswarm exec -T postgres database load -t precious <wagtail.dump 2>&1 || true")
+    assert "a%2Fb.dump" in type_("metalswarm run -T postgres-dump ls /var/lib/postgresql/data")
     assert site.database(tables) == "later"
     type_("metalswarm exec -T postgres database load <wagtail.dump")
     assert site.database(tables) == "precious"

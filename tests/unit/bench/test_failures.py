@@ -7,8 +7,8 @@ from bench.failures.table import Damage, Row, updated_table
 from tests.engine.project import CHECKOUT
 
 
-def row(pause=1.0, lost=0):
-    return Row(2.04, Damage(130.4, 45, 2), Damage(pause, lost, 0))
+def row(pause=1.0, lost=0, commands=0):
+    return Row(2.04, Damage(130.4, 45, 2), Damage(pause, lost, commands))
 
 
 def test_a_new_row_replaces_its_old_row_and_keeps_the_others_in_order():
@@ -26,6 +26,7 @@ def test_a_new_row_replaces_its_old_row_and_keeps_the_others_in_order():
     [
         ("primary", row(30), True),
         ("primary", row(30.1), False),
+        ("dead-primary", row(commands=1), False),
         ("reboot", row(5.1), False),
         ("own-kernel", row(200), True),
         ("own-kernel", row(lost=1), False),
