@@ -90,8 +90,13 @@ def _postgres(spec: LabSpec, image: Path, work: Path) -> None:
     root = postgres_root(spec, work).read_bytes()
     (work / "data").mkdir(mode=0o700)
     shutil.chown(work / "data", 999, 999)
-    more = _layer({f"{BIN}/pg_isready": work / f"tree{BIN}/pg_isready", _DATA: work / "data"})
-    start = {"Cmd": ["/bin/sh", "-ec", _START_POSTGRES], "Env": [f"PATH={BIN}:/bin"], "User": "postgres"}
+    programs = {
+        f"{BIN}/pg_isready": work / f"tree{BIN}/pg_isready",
+        "/bin/flock": ensure_image(spec.cache, spec.system, Run()) / "usr/bin/flock",
+        "/bin/docker-entrypoint.sh": f"#!/bin/sh -e{_START_POSTGRES}".encode(),
+    }
+    more = _layer({**programs, _DATA: work / "data"})
+    start = {"Cmd": ["docker-entrypoint.sh", "postgres"], "Env": [f"PATH={BIN}:/bin"], "User": "postgres"}
     write_image(image, ["17"], [root, more], {**start, "StopSignal": "SIGINT", "Volumes": {_DATA: {}}})
 
 
