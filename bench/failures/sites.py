@@ -27,6 +27,11 @@ _ACCOUNT = (
     "INSERT INTO users (username) VALUES ('writer');"
     f"INSERT INTO api_keys (user_id, token, description) SELECT id, '{_TOKEN}', 'writer' FROM users"
 )
+_BOUND_DATABASE = {
+    "image": "plain-postgres:17",
+    "command": "flock --no-fork /var/lib/postgresql/data docker-entrypoint.sh postgres",
+    "deploy": {"endpoint_mode": "dnsrr"},
+}
 _STATIC_PAGE = "/robots.txt"
 _TIMEOUT_SECONDS = 10
 
@@ -84,7 +89,7 @@ class TwoSites(ReplicatedDatabase):
             del document["services"]["db"], document["volumes"]
             document["include"] = ["../postgres/compose.yaml"]
         else:
-            document["services"]["db"] |= {"image": "plain-postgres:17", "deploy": {"endpoint_mode": "dnsrr"}}
+            document["services"]["db"] |= _BOUND_DATABASE
         (project / name / "compose.yaml").write_text(yaml.safe_dump(document))
 
     def add_accounts(self) -> None:
