@@ -33,6 +33,7 @@ services:
     build: .
     command: [haproxy, -W, -db, -f, /etc/database/haproxy.cfg]
     depends_on: [postgres]
+    tmpfs: [/var/lib/postgresql/data] # in place of the image's anonymous volume
     healthcheck: {test: [CMD, database, check-proxy], interval: 20s, start_interval: 2s, start_period: 24h}
     deploy:
       <<: *hosts

@@ -103,6 +103,7 @@ dump_once() {
         while IFS= read -r name; do
             PGDATABASE=$name pg_dump --format custom --compress 0 --file .partial
             mv .partial "./$(printf %s "$name" | sed 's|%|%25|g; s|/|%2F|g').dump"
+            echo "dumped the database $name" >&2
         done
 }
 
@@ -130,6 +131,7 @@ GRANT USAGE ON SCHEMA public TO PUBLIC;
 SQL
         pg_restore --single-transaction --clean --if-exists --file - "$@" "$file"
     } | psql --host db --quiet --set ON_ERROR_STOP=1 --output /dev/null
+    echo "loaded the dump into the database $PGDATABASE" >&2
 }
 
 command=${1:-}

@@ -62,6 +62,7 @@ def await_other_primary(site: ReplicatedSite, old: str) -> None:
 def test_wagtail_runs_on_three_copies(site: ReplicatedSite) -> None:
     site.await_whole()
     assert "Welcome to your new Wagtail site" in site.visit("cms").text
+    assert not site.stack.ssh("n1", "docker volume ls --quiet --filter label=com.docker.volume.anonymous")
     assert site.database("ctl list").count("streaming") == 2
 
 
