@@ -57,12 +57,23 @@ class TwoSites(ReplicatedDatabase):
         spec = stack.lab.spec
         put_link(spec.directory / "mirror/images/library/plain-postgres", ensure_stand_in(spec, "postgres"))
         if spec.own_kernel:  # dpkg is too slow there for the packages of the other features
-            stack.fleet["deadlines"] = {"swarm": "20m"}
+            self._allow_for_slow_hosts()
         else:
             add_floating(stack)
             self._add_backups()
         for name in DATABASES:
             self.pebble.point(f"{name}.test", self.addresses[0])
+
+    def _allow_for_slow_hosts(self) -> None:
+        """On a host with its own kernel, each health check takes seconds. The database's own settings stay."""
+        self.stack.fleet["deadlines"] = dict.fromkeys(("ready", "engine", "consul", "swarm", "packages"), "30m")
+        slow = {"interval": "2m", "start_interval": "20s", "timeout": "2m", "start_period": "1h"}
+        for name, services in ((BOUND, ("web", "db")), (REPLICATED, ("web",)), ("postgres", ("postgres", "db"))):
+            file = self.stack.project.folder / name / "compose.yaml"
+            document = yaml.safe_load(file.read_text())
+            for service in services:
+                document["services"][service]["healthcheck"] |= slow
+            file.write_text(yaml.safe_dump(document))
 
     def _add_backups(self) -> None:
         """Back up to a server that is not in the inventory. The schedule is slow, so that no pause is measured."""
