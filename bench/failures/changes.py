@@ -45,7 +45,7 @@ def reinstall_beside_broken_replica(sites: TwoSites, observation: Observation) -
         stack.ssh(replica, f"docker pause {sites.container}")
         raise_generation(stack, primary)
         refusal = sites.up().expect(ok=False).output
-        assert "one of its last copies" in refusal, refusal
+        assert "its minimum is 2" in refusal, refusal
         stack.ssh(replica, f"docker unpause {sites.container}")
         stack.fleet["hosts"] = settings
         sites.up().expect()
