@@ -24,7 +24,6 @@ from tools.consul import consul
 from tools.pulumi import pulumi
 
 COMMAND = "make bench-failures"
-_INSTALL_SECONDS = 3600
 _PAGE = CHECKOUT / "docs" / "failures" / "downtime.md"
 
 
@@ -50,8 +49,7 @@ def _measure_all(events: Sequence[Event], *, own_kernel: bool) -> list[Event]:
         return []
     with _described_sites(own_kernel=own_kernel) as sites:
         say("installing the cluster")
-        sites.stack.up(timeout=_INSTALL_SECONDS).expect()
-        sites.add_accounts()
+        sites.install()
         return [event for event in events if not _measure(sites, event)]
 
 

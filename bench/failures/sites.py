@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 import shutil
 import ssl
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any
 
 import httpx
@@ -14,8 +14,9 @@ import yaml
 from lab.process import put_link
 from tests.acme import Page, trusting
 from tests.lab.backups import sftp_server
-from tests.lab.fleets import reinstall
+from tests.lab.fleets import reinstall, together
 from tests.lab.floating import add_floating
+from tests.lab.labs import ssh
 from tests.lab.replicated.site import HOSTS, ReplicatedDatabase, container_of
 from tests.lab.stand_ins import ensure_stand_in
 
@@ -33,7 +34,7 @@ _BOUND_DATABASE = {
     "deploy": {"endpoint_mode": "dnsrr"},
 }
 _STATIC_PAGE = "/robots.txt"
-_TIMEOUT_SECONDS = 10
+_TIMEOUT_SECONDS, _INSTALL_SECONDS = 10, 3600
 
 
 class TwoSites(ReplicatedDatabase):
@@ -102,6 +103,20 @@ class TwoSites(ReplicatedDatabase):
         else:
             document["services"]["db"] |= _BOUND_DATABASE
         (project / name / "compose.yaml").write_text(yaml.safe_dump(document))
+
+    def install(self) -> None:
+        """Create the cluster, and then the sites. In between, each host pulls the database's large base image.
+
+        Its copy over SSH would take very long between hosts with their own kernel.
+        """
+        stack, cluster = self.stack, self.stack.fleet["clusters"]["blue"]
+        sites = cluster.pop("stacks")
+        stack.up(timeout=_INSTALL_SECONDS).expect()
+        pull = "docker pull postgres:17-trixie"
+        together(*(partial(ssh, stack.lab, host, pull, seconds=_INSTALL_SECONDS) for host in HOSTS))
+        cluster["stacks"] = sites
+        stack.up(timeout=_INSTALL_SECONDS).expect()
+        self.add_accounts()
 
     def add_accounts(self) -> None:
         """Give each site a user with an API key. A password would cost each write a bcrypt hash."""
