@@ -116,9 +116,9 @@ class TwoSites(ReplicatedDatabase):
         together(*(partial(ssh, stack.lab, host, pull, seconds=_INSTALL_SECONDS) for host in HOSTS))
         cluster["stacks"] = sites
         stack.up(timeout=_INSTALL_SECONDS).expect()
-        self.add_accounts()
+        self._add_accounts()
 
-    def add_accounts(self) -> None:
+    def _add_accounts(self) -> None:
         """Give each site a user with an API key. A password would cost each write a bcrypt hash."""
         image = f"$(docker inspect --format '{{{{.Image}}}}' {self.container})"
         password = self.stack.project.environment["METALSWARM_SECRET_DB"]

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from bench.figures import table_of
 
 _HEAD = ("failure", "static page", "bound database", "replicated database")
+_UNMEASURED = ["not measured"] * 3
 
 
 @dataclass(frozen=True)
@@ -46,7 +47,7 @@ def updated_table(page: str, titles: Sequence[str], rows: Mapping[str, Row]) -> 
     """Return a table with the new rows. Each other failure keeps the row that it has in the page."""
     cells = {title: rest.split(" | ") for title, rest in re.findall(r"^\| (.+?) \| (.+) \|$", page, re.MULTILINE)}
     cells |= {title: row.cells for title, row in rows.items()}
-    return table_of([_HEAD, *([title, *cells[title]] for title in titles if title in cells)])
+    return table_of([_HEAD, *([title, *cells.get(title, _UNMEASURED)] for title in titles)])
 
 
 def _seconds(seconds: float) -> str:

@@ -17,6 +17,7 @@ def test_a_new_row_replaces_its_old_row_and_keeps_the_others_in_order():
     assert table.splitlines()[2:] == [
         "| power | 2.0 s | 130 s / **45** / 2 | 22.3 s / 0 / 0 |",
         "| cable | 2.0 s | 130 s / **45** / 2 | 1.0 s / 0 / 0 |",
+        "| never run | not measured | not measured | not measured |",
         "| reboot | 2.0 s | 130 s / **45** / 2 | 3.0 s / 0 / 0 |",
     ]
 
