@@ -47,8 +47,12 @@ HISTORIES = {
         "start small 4432; label n2; up kill=31; hold n3; up; recover",
         "status: bring n3 back into service",
     ),
-    "a host is erased while its abandoned copy is set aside": (
+    "a host with an abandoned copy is erased after a lost state": (
         "start small 7187; replicas a 2; up; replicas a 1; lose-state; reinstall n3; up; abandon n3 a; up; recover",
+        "n3: its disks are erased",
+    ),
+    "a host goes silent while its abandoned copy is set aside": (
+        "start small 7187; replicas a 2; up; replicas a 1; abandon n3 a; up off=1:n3; recover",
         "n3: cannot set its copy of shop_data aside",
     ),
     "the volume of a host that is cut off is given up without a registry": (
