@@ -84,11 +84,14 @@ def deploy_stack(ctx: Context, cluster: str, managers: Managers, stack: Deployme
     )
 
 
-def update_service(ctx: Context, managers: Managers, service: str, edit: Callable[[Entry], Entry | None]) -> None:
+def update_service(
+    ctx: Context, managers: Managers, service: str, edit: Callable[[Entry], Entry | None], *, rollback: bool = False
+) -> None:
     """Change a service, if it still exists.
 
     :param service: its name or ID.
     :param edit: gets the service as the API lists it, and returns its new spec, or None for no change.
+    :param rollback: return to the previous spec instead of the new one.
     """
 
     def probe() -> bool | Pending:
@@ -96,7 +99,7 @@ def update_service(ctx: Context, managers: Managers, service: str, edit: Callabl
             if (entry := api.service(service)) is None or (spec := edit(entry)) is None:
                 return True
             try:
-                api.service_update(id_of(entry), int(entry["Version"]["Index"]), spec)
+                api.service_update(id_of(entry), int(entry["Version"]["Index"]), spec, rollback=rollback)
             except EngineRefused as error:
                 if error.is_outdated:
                     return Pending("another change of the service is under way")
@@ -114,23 +117,8 @@ def update_service(ctx: Context, managers: Managers, service: str, edit: Callabl
 
 def roll_back(ctx: Context, managers: Managers, service: str) -> None:
     """Let Swarm return a service to its version before the last deployment, and wait for that."""
-
-    def probe() -> bool | Pending:
-        with managers() as api:
-            entry = api.service(service)
-            if entry is None or "PreviousSpec" not in entry:  # Swarm forgets it when a rollback begins
-                return True
-            query = {"version": str(entry["Version"]["Index"]), "rollback": "previous"}
-            answer = api.request("POST", f"/services/{id_of(entry)}/update", params=query, json=entry["Spec"])
-        return Pending(answer.text.strip()) if answer.is_error else True
-
-    wait_until(
-        f"a manager accepts the rollback of service {service}",
-        probe,
-        deadline=ctx.run.deadline(ctx.fleet.deadlines.swarm),
-        next_step="revert the edit, and run `pulumi up`",
-        passing=PASSING_ERRORS,
-    )
+    # Swarm forgets the previous spec when a rollback begins.
+    update_service(ctx, managers, service, lambda entry: entry.get("PreviousSpec") and entry["Spec"], rollback=True)
     await_rollbacks(ctx, managers, [service])
 
 

@@ -183,9 +183,13 @@ class DockerApi:
         """Create a service, with the user and password for the registry of its image."""
         self._send("POST", "/services/create", json=spec, headers=_login_header(login))
 
-    def service_update(self, service: str, version: int, spec: Mapping[str, Any]) -> None:
-        """Replace a service's spec if its version still matches."""
-        self._call("POST", f"/services/{service}/update", params={"version": str(version)}, body=spec)
+    def service_update(self, service: str, version: int, spec: Mapping[str, Any], *, rollback: bool = False) -> None:
+        """Replace a service's spec if its version still matches.
+
+        :param rollback: Swarm ignores `spec`, and returns to the previous one.
+        """
+        params = {"version": str(version)} | ({"rollback": "previous"} if rollback else {})
+        self._call("POST", f"/services/{service}/update", params=params, body=spec)
 
     def service_remove(self, service: str) -> None:
         """Remove a service. Succeeds if it does not exist. Its tasks stop afterwards."""

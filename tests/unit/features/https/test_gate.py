@@ -54,12 +54,9 @@ class Swarm:
     def services(self):
         return [self.current]
 
-    def service_update(self, id_, version, spec):
+    def service_update(self, id_, version, spec, *, rollback=False):
+        spec = self.current["PreviousSpec"] if rollback else spec
         self.current = {**self.current, "Spec": spec, "PreviousSpec": self.current["Spec"]}
-
-    def request(self, *given, **options):
-        self.service_update("web", 1, self.current["PreviousSpec"])
-        return SimpleNamespace(is_error=False)
 
     def service_remove(self, name):
         self.removed.append((name, self.current["Spec"]))
