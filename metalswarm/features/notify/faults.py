@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 import re
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 
 from metalswarm.cluster.scheduled_job import jobs_in, schedule_of
 from metalswarm.cluster.timer_records import ENDED, Entry, host_of, unix_time
@@ -58,6 +58,7 @@ class Swarm:
     """The answers of a manager.
 
     :ivar labels: of the swarm, with the bindings of its volumes.
+    :ivar listed: the number of a service's tasks in Swarm's DNS, by its name, as far as this manager knows it.
     """
 
     configs: Sequence[Entry]
@@ -65,6 +66,7 @@ class Swarm:
     tasks: Sequence[Entry]
     nodes: Sequence[Entry]
     labels: Mapping[str, str]
+    listed: Mapping[str, int] = field(default_factory=dict)
 
     def faults(self, now: int) -> Faults:
         faults = dict(self._of_nodes())
@@ -128,10 +130,12 @@ class _Service:
 
     def lost_redundancy(self) -> Faults:
         """Check a service with a minimum. A release or a reboot takes its spare replica for some minutes."""
-        name, label = self.entry["Spec"]["Name"], (self.entry["Spec"].get("Labels") or {}).get(_MINIMUM_LABEL, "")
+        name, minimum = self.entry["Spec"]["Name"], _minimum_of(self.entry)
         ready = {node["ID"] for node in self.swarm.nodes if node["Status"]["State"] == "ready"}
         running = (task for task in self.tasks if _state(task) == task["DesiredState"] == "running")
-        count, minimum = len({task.get("NodeID") for task in running} & ready), int(label) if label.isdecimal() else 0
+        count = len({task.get("NodeID") for task in running} & ready)
+        # After an election, Swarm also calls a broken replica running. Only healthy ones are in its DNS.
+        count = min(count, self.swarm.listed.get(name, count))
         if not minimum or count > minimum:
             return {}
         seen, advice = f"{count} running, and its minimum is {minimum}", "`metalswarm status` shows what to do"
@@ -195,6 +199,23 @@ class _Service:
 
     def _age(self, task: Entry) -> int:
         return self.now - unix_time(task["CreatedAt"])
+
+
+def networks_of_replicas(services: Sequence[Entry]) -> set[str]:
+    """Return the IDs of the networks of the services with a minimum."""
+    templates = (service["Spec"]["TaskTemplate"] for service in services if _minimum_of(service))
+    return {network["Target"] for template in templates for network in template.get("Networks") or ()}
+
+
+def count_listed(networks: Iterable[Entry]) -> dict[str, int]:
+    """Read verbose inspections. They name the tasks only if this host has a container on the network."""
+    services = (pair for network in networks for pair in (network.get("Services") or {}).items())
+    return {name: len(service.get("Tasks") or ()) for name, service in services}
+
+
+def _minimum_of(service: Entry) -> int:
+    label = (service["Spec"].get("Labels") or {}).get(_MINIMUM_LABEL, "")
+    return int(label) if label.isdecimal() else 0
 
 
 def _state(task: Entry) -> str:

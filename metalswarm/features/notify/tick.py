@@ -13,7 +13,7 @@ from typing import Any
 
 from metalswarm.cluster.timer_records import NOTIFY_RECORD, content_of, records_in
 from metalswarm.features.notify.alerts import Alerts, Fault, Faults, planned
-from metalswarm.features.notify.faults import Swarm, backup_fault, certificate_fault
+from metalswarm.features.notify.faults import Swarm, backup_fault, certificate_fault, count_listed, networks_of_replicas
 from metalswarm.features.notify.routes import ROUTES_SECONDS, ask_proxy, has_proxy, publish, route_faults
 from metalswarm.features.notify.webhook import LINES_PER_POST, Undelivered, ping, post
 from metalswarm.features.timers.engine import Engine, EngineError
@@ -137,7 +137,9 @@ class Tick:
     def _report_swarm(self) -> None:
         get = self._engine.get
         labels = get("/swarm")["Spec"].get("Labels") or {}
-        swarm = Swarm(get("/configs"), get("/services"), get("/tasks"), get("/nodes"), labels)
+        services = get("/services")
+        listed = count_listed(get(f"/networks/{network}?verbose=true") for network in networks_of_replicas(services))
+        swarm = Swarm(get("/configs"), services, get("/tasks"), get("/nodes"), labels, listed)
         config = records_in(swarm.configs).get(NOTIFY_RECORD)
 
         def store(alerts: Alerts) -> None:
