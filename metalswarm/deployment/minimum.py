@@ -91,21 +91,27 @@ class ReleaseGuard:
     def _falls_short(
         self, count: Redundancy, entry: Entry, tasks: Sequence[Entry], nodes: Sequence[NodeCandidate]
     ) -> bool:
-        """New constraints stop all tasks on hosts that no longer fit at once. Other changes stop one at a time."""
-        placement = self._wanted[name_of(entry)]["deploy"].get("placement") or {}
-        wanted = replace(count.service, constraints=tuple(placement.get("constraints") or ()))
+        """New constraints and a lower number of replicas stop their tasks at once. Other changes stop one at a time."""
+        deploy, hosts = self._wanted[name_of(entry)]["deploy"], {node.id: node.host for node in nodes}
+        wanted = replace(count.service, constraints=tuple((deploy.get("placement") or {}).get("constraints") or ()))
         working = count.hosts(*MAY_WORK)
         staying = working & {node.host for node in nodes if fits(wanted, node)}
-        restarts = bool(staying & self._replaced(entry, tasks, {node.id: node.host for node in nodes}))
-        stops_a_replica = restarts or staying != working
-        fewest = len(staying & count.hosts(Health.HEALTHY)) - int(restarts)
-        return stops_a_replica and fewest < count.minimum
+        healthy = len(staying & count.hosts(Health.HEALTHY))
+        kept = healthy
+        if (replicas := int(deploy.get("replicas") or 0)) < (count.service.replicas or 0):
+            # Swarm may keep any task that it calls running, and remove a healthy one instead.
+            running = (task for task in _current(entry, tasks) if task["Status"]["State"] == "running")
+            broken = {hosts.get(task["NodeID"], "") for task in running} - count.hosts(Health.HEALTHY)
+            kept = min(healthy, replicas - len(broken))
+        restarts = bool(staying & self._replaced(entry, tasks, hosts))
+        stops_a_replica = restarts or staying != working or kept < healthy
+        return stops_a_replica and kept - int(restarts) < count.minimum
 
     def _replaced(self, entry: Entry, tasks: Sequence[Entry], hosts: Mapping[str, str]) -> set[str]:
         """Return the hosts whose task is not known to have the wanted version, as it has after a failed release."""
         kept = [*map(container_of, self._wanted_specs(entry))]
-        running = (task for task in tasks if task["ServiceID"] == id_of(entry) and task["DesiredState"] == "running")
-        return {hosts.get(task.get("NodeID", ""), "") for task in running if task["Spec"]["ContainerSpec"] not in kept}
+        outdated = (task for task in _current(entry, tasks) if task["Spec"]["ContainerSpec"] not in kept)
+        return {hosts.get(task.get("NodeID", ""), "") for task in outdated}
 
     def _wanted_specs(self, entry: Entry) -> list[Entry]:
         """Return the service's present or previous settings, if they have the containers that its file asks for."""
@@ -118,8 +124,12 @@ class ReleaseGuard:
         return wanted if len(wanted) == 1 else []
 
 
+def _current(entry: Entry, tasks: Sequence[Entry]) -> list[Entry]:
+    return [task for task in tasks if task["ServiceID"] == id_of(entry) and task["DesiredState"] == "running"]
+
+
 def _cure(count: Redundancy) -> str:
-    if count.has_spare:
+    if count.has_spare and count.hosts(Health.HEALTHY) == count.replicas.keys():
         return f"change `placement` of {count.service.name} in several updates, first to add its new hosts"
     return f"{count.cure}. After a failed release, first go back to the files that the healthy replicas run"
 

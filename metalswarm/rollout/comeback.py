@@ -16,7 +16,7 @@ from metalswarm.rollout.note import DrainNote, read_drain, write_drain
 from metalswarm.swarm.health.tasks import TaskHealth
 from metalswarm.swarm.membership.drain import await_whole
 from metalswarm.swarm.plan import LocalState
-from metalswarm.swarm.redundancy.guard import await_started
+from metalswarm.swarm.redundancy.guard import await_started, await_successors
 
 
 def check_and_return(node: RolledNode, *, served: bool, had_engine: bool) -> None:
@@ -175,6 +175,7 @@ def _await_tasks(node: RolledNode, manager: DockerApi, services: tuple[str, ...]
 
 
 def _await_whole(node: RolledNode, manager: DockerApi) -> None:
+    await_successors(node.ctx, node.health.cluster, manager, node.host, node.whole)
     deadline = node.ctx.run.deadline(node.ctx.fleet.deadlines.drain)
     what = "its services have all replicas"
     await_whole(

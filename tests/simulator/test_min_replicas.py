@@ -1,12 +1,16 @@
 """A replicated database on the three workers keeps two healthy replicas, whatever an update does."""
 
+from contextlib import nullcontext
+
 import pytest
 
+from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.volumes.records.known import Known
 from metalswarm.volumes.updating import last_copies
+from metalswarm.volumes.updating.guard import before_erase
 from tests.simulator import test_guards
 from tests.simulator.histories import play
-from tests.simulator.replicated import SERVICE, VOLUME, healthy_hosts
+from tests.simulator.replicated import SERVICE, VOLUME, healthy_hosts, replicated
 
 start = test_guards.start
 WORKERS = {"n2", "n3", "n4"}
@@ -159,8 +163,29 @@ def test_a_failed_release_can_be_taken_back_but_not_followed_by_another(user):
 
 def test_another_service_of_the_stack_is_released_beside_a_broken_replica(user):
     user.simulation.stacks["data"]["services"]["web"] = {"image": "web:1", "deploy": {"replicas": 1}}
-    user.play("stall n4; up")
+    began = user.world.clock.now
+    assert "data_pg has no healthy replica on n4" in user.succeeds("stall n4; up").output
     assert user.world.containers("data_web")
+    assert user.world.clock.now - began < 120
+
+
+def test_an_update_that_adds_a_host_waits_for_its_replica(user):
+    user.succeeds("remove n4; up")
+    user.simulation.stacks["data"]["services"]["web"] = {"image": "web:1", "deploy": {"replicas": 1}}
+    user.succeeds("add; up")
+    assert len(healthy_hosts(user.world)) == 3
+
+
+@pytest.mark.parametrize("fault", ["stall n3; stall n4; elect", "stall n4; elect; pg-version"])
+def test_fewer_replicas_leave_the_minimum_if_swarm_calls_a_broken_one_running(start, fault):
+    user = start("small")
+    user.play("remove-stack a; replicated")
+    user.pg["deploy"] |= {"mode": "replicated", "replicas": 4, "placement": {"max_replicas_per_node": 1}}
+    user.succeeds("up")
+    user.pg["deploy"]["replicas"] = 3
+    assert "data_pg must leave 2 healthy replicas" in preview(user, "workstation")
+    assert "repair the replica of data_pg" in user.fails(f"{fault}; up")
+    assert {"n1", "n2"} <= healthy_hosts(user.world)
 
 
 def test_a_service_is_not_created_again_with_its_minimum(user):
@@ -219,6 +244,64 @@ def test_without_a_manager_each_copy_needs_consent(start, evidence, monkeypatch)
     assert [user.world.hosts[host].system for host in hosts] == [2, 2, 2]
 
 
+def test_a_new_swarm_does_not_forget_the_copies_of_hosts_that_have_not_joined_it(user):
+    fleet = user.simulation.fleet
+    user.play("off n1; off n2; off n3; off n4; lose-state; hold n4")
+    fleet["hosts"]["n1"] = {"generation": 2}
+    user.play("up; unhold; reinstall n4; stall n2")
+    assert user.world.hosts["n1"].system == 2
+    assert user.world.hosts["n1"].swarm
+    user.simulation.inventory["hosts"]["n4"]["blank"] = True
+    user.pg["deploy"]["placement"]["constraints"] += ["node.hostname != n4"]
+    assert "one of its last copies on n4" in user.is_refused("up")
+    assert user.world.hosts["n4"].rows(VOLUME)
+
+
+def test_files_that_cannot_be_read_without_a_manager_stop_the_erasure(start, monkeypatch):
+    user = start("managers")
+    user.succeeds("remove-stack a; replicated; up")
+    monkeypatch.setattr(last_copies, "read_known", lambda *_: Known())
+    monkeypatch.setattr(last_copies, "has_docker", lambda: False)
+    user.simulation.fleet["limits"]["abandon"] = [f"n{number}/shop_data" for number in (1, 2, 3)]
+    errors = user.is_refused("off n1; off n2; off n3; lose-state; reinstall n1; reinstall n2; reinstall n3; up")
+    assert "install Docker's command line" in errors
+    assert all(user.world.hosts[host].rows(VOLUME) for host in ("n1", "n2", "n3"))
+
+
+def test_an_election_after_a_host_has_left_does_not_refuse_its_installation(user, monkeypatch):
+    look, world, silence = ReachableManagers.open, user.world, []
+
+    def elect_before_erase(*given):
+        silence.append(world.clock.now + 20)
+        before_erase(*given)
+
+    def open_manager(managers, *given, **named):
+        return nullcontext() if silence and world.clock.now < silence[0] else look(managers, *given, **named)
+
+    monkeypatch.setattr("metalswarm.volumes.updating.guard.before_erase", elect_before_erase)
+    monkeypatch.setattr(ReachableManagers, "open", open_manager)
+    user.succeeds("reinstall n2; up")
+    assert silence
+    assert healthy_hosts(world) == WORKERS
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_two_hosts_that_are_needed_do_not_wait_for_each_others_return(start, seed):
+    user = start("small")
+    user.world.clock.random.seed(seed)
+    user.play("remove-stack a")
+    user.simulation.stacks["data"] = {"services": {}}
+    for name, hosts in (("left", ("n1", "n2")), ("right", ("n3", "n4"))):
+        deploy = replicated(f"node.labels.side == {name}")["services"]["pg"]["deploy"]
+        user.simulation.stacks["data"]["services"][name] = {"image": "queue:1", "deploy": deploy}
+        user.simulation.fleet["hosts"] |= {host: {"labels": {"side": name}} for host in hosts}
+    user.succeeds("up")
+    began = user.world.clock.now
+    user.simulation.fleet["hosts"] |= {"n2": {"labels": {"side": "none"}}, "n4": {"labels": {"side": "none"}}}
+    assert "its node is not changed" in user.fails("up")
+    assert user.world.clock.now - began < 3600
+
+
 def test_a_label_of_the_same_update_protects_the_copies(user):
     errors = user.is_refused("minimum 0; up; stall n2; stall n4; minimum 2; reinstall n3; up")
     assert "one of its last copies on n3" in errors
@@ -254,4 +337,16 @@ def test_a_replica_that_moves_has_time_to_copy_its_data(start, edit, monkeypatch
     if edit.startswith("remove"):  # also longer than the other steps of a removal may take
         monkeypatch.setattr("tests.simulator.swarm.CLONE_SECONDS", 5000.0)
     user.succeeds(f"{edit.format(host=max(healthy_hosts(user.world)))}; up")
+    assert len(healthy_hosts(user.world)) == 3
+
+
+def test_a_replica_that_moves_beside_a_bound_service_has_time_to_copy_its_data(start, monkeypatch):
+    user = start("small")
+    user.play("remove-stack a; replicated")
+    user.pg["deploy"] |= {"mode": "replicated", "replicas": 3, "placement": {"max_replicas_per_node": 1}}
+    user.succeeds("up")
+    # Simulated services have no networks, from which this would follow.
+    dependents = {user.world.swarm.service(SERVICE)["ID"]}
+    monkeypatch.setattr("metalswarm.rollout.drain.dependents_of", lambda *_: dependents)
+    user.succeeds("reboot web; up")
     assert len(healthy_hosts(user.world)) == 3

@@ -80,7 +80,7 @@ class StacksUpdate:
                 yield Line(f"volume {volume} keeps its old options on hosts that have it, until you remove it there")
 
     def _guarded_releases(self) -> Iterator[Line]:
-        moved = [service.name for service in self._kept_services if _CONSTRAINTS.intersection(service.keys)]
+        moved = [service.name for service in self._kept_services if service.may_lose_tasks]
         for service, minimum in _minimums(self.now).items():
             if service in {*self.restarted, *self.drifted, *moved}:
                 yield Line(describe_release(service, minimum, is_recreated=service in self.recreated))
@@ -352,6 +352,12 @@ class _Service:
         batch, tasks = int(self._batch), self.will.get("deploy.replicas")
         at_once = not batch or (tasks is not None and batch >= int(tasks))
         return self._restarts and at_once and self._stops_first and not self._is_job and not self._idle
+
+    @property
+    def may_lose_tasks(self) -> bool:
+        """True if Swarm may stop some of its tasks at once, for new constraints or fewer replicas."""
+        before, after = (int(side.get("deploy.replicas") or 0) for side in (self.was, self.will))
+        return after < before or bool(_CONSTRAINTS.intersection(self.keys))
 
     @property
     def changes_ingress(self) -> bool:

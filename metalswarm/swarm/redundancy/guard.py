@@ -22,6 +22,10 @@ _WHAT = "its services have enough healthy replicas on other hosts"
 _APPEAR_SECONDS = 15.0
 
 
+class _WaitingHosts(set[str]):
+    """The hosts that wait for other replicas. Two of them must not take each other for a host that will return."""
+
+
 @dataclass
 class ReplicaGuard:
     """The services that need the replica on one host.
@@ -64,15 +68,19 @@ class ReplicaGuard:
 
     def await_catch_up(self) -> None:
         """Wait while other replicas are on their way. A new one may have to copy all data first."""
-        health = TaskHealth(self.ctx)
+        health, waiting = TaskHealth(self.ctx), self.ctx.shared(_WaitingHosts)
 
         def probe() -> bool | Pending:
             pending = self.obstacle()
             restart_unlisted(health, self.manager, self.needed)
-            is_worthwhile = all(count.is_catching_up(changing_hosts(self.ctx) - {self.host}) for count in self.needed)
+            is_worthwhile = all(count.is_catching_up(changing_hosts(self.ctx) - waiting) for count in self.needed)
             return replace(pending, last=False) if pending and is_worthwhile else True
 
-        wait_until(_WHAT, probe, deadline=self.ctx.run.deadline(self.ctx.fleet.deadlines.move), host=self.host)
+        waiting.add(self.host)
+        try:
+            wait_until(_WHAT, probe, deadline=self.ctx.run.deadline(self.ctx.fleet.deadlines.move), host=self.host)
+        finally:
+            waiting.discard(self.host)
 
     def carry_out(self, change: Callable[[], None], *, is_forced: bool) -> None:
         """Make a change that stops replicas, as soon as they can be spared.
@@ -131,3 +139,18 @@ def await_started(
         return Pending(f"not yet: {', '.join(names)}", last=False) if names else True
 
     wait_until("its replicas are healthy", probe, deadline=ctx.run.deadline(ctx.fleet.deadlines.move), host=host)
+
+
+def await_successors(ctx: Context, cluster: str, manager: DockerApi, host: str, services: Collection[str]) -> None:
+    """Wait while replicas that the drain of a host has moved are still copying their data.
+
+    :param services: IDs.
+    """
+
+    def probe() -> bool | Pending:
+        moved = (count for count in read_redundancy(ctx, cluster, manager) if count.service.replicas)
+        names = [count.service.name for count in moved if count.service.id in services and count.hosts(Health.STARTING)]
+        return Pending(f"not yet: {', '.join(names)}", last=False) if names else True
+
+    deadline = ctx.run.deadline(ctx.fleet.deadlines.move)
+    wait_until("its replicas are healthy on other nodes", probe, deadline=deadline, host=host)

@@ -237,7 +237,7 @@ class _Watches:
                 watch.state, watch.is_done = ServiceState(Phase.RUNS), True
                 continue
             watch.tasks, watch.since = tasks.get(id_, []), changed_at(entries[id_])
-            state = examine_service(entries[id_], watch.tasks, nodes)
+            state = self._examine(watch, entries[id_], nodes)
             self._note(watch, _unless_idle(watch, entries[id_], state, now) if is_job(entries[id_]) else state, now)
             self._enforce_time_limit(api, watch, entries[id_], now)
             is_pending = watch.state.phase is Phase.STARTS
@@ -260,6 +260,21 @@ class _Watches:
     def failures(self) -> dict[str, ServiceState]:
         """Return the services that do not run, by name."""
         return {watch.name: watch.outcome for watch in self._services.values() if watch.state.problem}
+
+    def _examine(self, watch: _Watch, entry: Mapping[str, Any], nodes: Sequence[NodeCandidate]) -> ServiceState:
+        """A broken replica may be starting for a day. It holds up no update that changes neither it nor its node."""
+        state = examine_service(entry, watch.tasks, nodes)
+        is_redundant = state.phase is Phase.STARTS and 0 < minimum_of(entry) <= state.running
+        if not (is_redundant and watch.name in self._health.spared):
+            return state
+        lacking = {task.node for task in watch.tasks if task.wanted in ("ready", "running") and task.state != "running"}
+        hosts = sorted(node.host for node in nodes if node.id in lacking)
+        if not (hosts and all(map(self._ctx.is_settled, hosts))):
+            return state
+        if watch.state.phase is not Phase.RUNS:
+            where = ", ".join(hosts)
+            self._health.warn(f"service {watch.name} has no healthy replica on {where}; run `metalswarm status`")
+        return replace(state, phase=Phase.RUNS, problem="", cause="")
 
     def _enforce_time_limit(self, api: DockerApi, watch: _Watch, entry: Mapping[str, Any], now: float) -> None:
         """Stop a job whose time is over. The time begins with its first container, and includes all attempts."""

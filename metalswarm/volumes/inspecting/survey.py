@@ -58,14 +58,18 @@ def survey(ctx: Context, cluster: str, seen: Seen, last: Known, *, ask_hosts: bo
         devices=facts.devices,
         homes=_homes(ctx, cluster, seen, last, ask_hosts=ask_hosts),
         replaced=_replaced(ctx, seen, last),
-        replicas=_hosts_of_replicas(seen),
+        replicas=_hosts_of_replicas(ctx, cluster, seen, last),
     )
 
 
-def _hosts_of_replicas(seen: Seen) -> dict[str, tuple[str, ...]]:
+def _hosts_of_replicas(ctx: Context, cluster: str, seen: Seen, last: Known) -> dict[str, tuple[str, ...]]:
+    """Keep the earlier entries of the members without a node, about which a new swarm knows nothing."""
+    outside = {spec.name for spec in ctx.fleet.members(cluster) if not seen.node_of(spec.name)}
+    hosts = {volume: outside.intersection(earlier) for volume, earlier in last.replicas.items()}
     services = (service for service in seen.consumers if minimum_of(seen.entries[service.name]))
-    volumes = (volume for service in services for volume in service.written)
-    return {volume: tuple(sorted(seen.ever_on(seen.writers_of(volume)))) for volume in volumes}
+    for volume in (volume for service in services for volume in service.written):
+        hosts.setdefault(volume, set()).update(seen.ever_on(seen.writers_of(volume)))
+    return {volume: tuple(sorted(names)) for volume, names in hosts.items() if names}
 
 
 def _ask_hosts(ctx: Context, seen: Seen, last: Known) -> _HostFacts:

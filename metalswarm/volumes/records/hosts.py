@@ -49,7 +49,8 @@ class RunNotes:
     :ivar placed_early: clusters in which a service has got its new placement before its deployment.
     :ivar refused: clusters whose deployment was refused, so that their services keep their placement.
     :ivar cleared: hosts that have left their swarm without data that an installation would destroy.
-    :ivar replicated: those of them whose swarm has services with a minimum, which may lose replicas meanwhile.
+    :ivar replicated: the cluster of each cleared host whose swarm has services with a minimum. These services may lose
+        replicas meanwhile.
     :ivar silent: clusters whose managers did not answer before an installation.
     :ivar warn: shows a warning at the end of the update.
     """
@@ -63,7 +64,7 @@ class RunNotes:
     placed_early: set[str] = field(default_factory=set)
     refused: set[str] = field(default_factory=set)
     cleared: set[str] = field(default_factory=set)
-    replicated: set[str] = field(default_factory=set)
+    replicated: dict[str, str] = field(default_factory=dict)
     silent: set[str] = field(default_factory=set)
     warn: Callable[[str], None] = lambda text: None
 

@@ -14,6 +14,7 @@ from metalswarm.settings.access import Access
 from metalswarm.settings.spec import PowerState
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.state import observe_view
+from metalswarm.swarm.supervision.services import any_manager
 from metalswarm.volumes.decisions.doubts import Doubt
 from metalswarm.volumes.decisions.plan import released
 from metalswarm.volumes.inspecting.review import Review, groups_of, refuse
@@ -189,9 +190,9 @@ def before_erase(ctx: Context, host: str, access: Access | None) -> None:
     :raises PlanRefused: `limits.abandon` does not name that data.
     """
     notes = ctx.shared(RunNotes)
-    if host in notes.replicated:
+    if former := notes.replicated.get(host):
         stock = _ask_host(ctx, host, access) if access else None
-        refuse(ctx, last_copies(ctx, host, stock, _answers(ctx, _close_node(ctx, host))))
+        refuse(ctx, last_copies(ctx, host, stock, {former: _await_answer(ctx, former)}))
     if host in notes.cleared:
         return
     swarms = _close_node(ctx, host)
@@ -202,6 +203,15 @@ def before_erase(ctx: Context, host: str, access: Access | None) -> None:
         if seen.node_of(host):  # it has not left, so Swarm will start its tasks elsewhere
             _await_spare_vote(Record(ctx, cluster, swarm), host)
             before_drain(ctx, cluster, host, swarm)
+
+
+def _await_answer(ctx: Context, cluster: str) -> Seen | None:
+    """Ask a swarm that has answered in this update, which may have caused an election. None if it stays silent."""
+    try:
+        with any_manager(ctx, cluster)() as manager:
+            return observe(manager, ctx.fleet, cluster)
+    except ClusterError:
+        return None
 
 
 def _await_spare_vote(record: Record, host: str) -> None:

@@ -5,12 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
+from metalswarm.compose.normal_form import has_docker
+from metalswarm.compose.services.min_replicas import MIN_REPLICAS
 from metalswarm.compose.services.volumes import Consumer
+from metalswarm.compose.stacks import read_sources
 from metalswarm.compose.syntax.constraints import facts_of
 from metalswarm.context import Context
-from metalswarm.errors import ClusterError
+from metalswarm.errors import PlanRefused
 from metalswarm.settings.spec import Fleet
 from metalswarm.swarm.redundancy.observe import count_replicas, guarded_services
+from metalswarm.swarm.stacks_values import read_values
 from metalswarm.volumes.decisions.doubts import Doubt, give_up, is_abandoned
 from metalswarm.volumes.records.hosts import RunNotes, read_declared
 from metalswarm.volumes.records.known import read_known
@@ -23,7 +27,7 @@ from metalswarm.volumes.stock.census_spec import DATA, Stock
 class _Shortage:
     """A volume that is not known to have enough healthy replicas on other hosts.
 
-    :ivar is_suspected: the host counts as having a copy if it does not answer.
+    :ivar is_suspected: the host counts as having a copy if it does not answer, even without a record of one.
     """
 
     volume: str
@@ -40,13 +44,16 @@ def last_copies(ctx: Context, host: str, stock: Stock | None, answers: Mapping[s
     """
     if stock and not stock.copies:
         return []
-    shortages: list[_Shortage] = []
+    doubts = []
     for cluster, seen in answers.items():
+        replicas = read_known(ctx.fleet, cluster, ctx.folder).replicas
+        recorded = {volume for volume, hosts in replicas.items() if host in hosts}
         if seen:
-            shortages += [*_below_minimum(ctx, cluster, host, seen), *_not_deployed(ctx, cluster, host, seen)]
+            shortages = [*_below_minimum(ctx, cluster, host, seen), *_not_deployed(ctx, cluster, host, seen)]
         else:
-            shortages += _uncounted(ctx, cluster, host, stock)
-    return [doubt for shortage in shortages if (doubt := _doubt(ctx.fleet, host, stock, shortage))]
+            shortages = _uncounted(ctx, cluster, host, stock, recorded)
+        doubts += [doubt for shortage in shortages if (doubt := _doubt(ctx.fleet, host, stock, shortage, recorded))]
+    return doubts
 
 
 def _below_minimum(ctx: Context, cluster: str, host: str, seen: Seen) -> Iterator[_Shortage]:
@@ -74,17 +81,13 @@ def _not_deployed(ctx: Context, cluster: str, host: str, seen: Seen) -> Iterator
                 yield _Shortage(volume, why, cure, _fitted(ctx.fleet, cluster, host, service))
 
 
-def _uncounted(ctx: Context, cluster: str, host: str, stock: Stock | None) -> list[_Shortage]:
+def _uncounted(ctx: Context, cluster: str, host: str, stock: Stock | None, recorded: set[str]) -> list[_Shortage]:
     """Return the volumes of a cluster without a manager, from the data directory and from the Compose files."""
     fleet, services = ctx.fleet, []
     if _may_belong(fleet, cluster, host) and (stock or _is_reinstalled(fleet, host)):
-        try:
-            services = _declared(ctx, cluster)
-        except ClusterError as error:  # without Docker on this machine, only a manager can read the files
-            ctx.run.progress(f"{host}: only the data directory can tell whether it has replicas ({error.brief})")
-    suspected = {volume for volume, hosts in read_known(fleet, cluster, ctx.folder).replicas.items() if host in hosts}
-    suspected.update(*(service.written for service in services if _fitted(fleet, cluster, host, service)))
-    volumes = suspected.union(*(service.written for service in services))
+        services = _declared_without_manager(ctx, cluster, host)
+    suspected = {volume for service in services if _fitted(fleet, cluster, host, service) for volume in service.written}
+    volumes = recorded.union(*(service.written for service in services))
     why = f"no manager of {fleet.clusters[cluster].name} answers, so the other replicas cannot be counted"
     cure = f"undo the edit that installs {host}, and run `pulumi up --refresh`, which starts the hosts from their disks"
     return [_Shortage(volume, why, cure, volume in suspected) for volume in sorted(volumes)]
@@ -95,11 +98,27 @@ def _declared(ctx: Context, cluster: str) -> list[Consumer]:
     return [service for service in declared.services if service.name in declared.minimums]
 
 
-def _doubt(fleet: Fleet, host: str, stock: Stock | None, shortage: _Shortage) -> Doubt | None:
+def _declared_without_manager(ctx: Context, cluster: str, host: str) -> list[Consumer]:
+    """Without Docker on this machine, only a manager can tell the meaning of the files."""
+    spec = ctx.fleet.clusters[cluster]
+    if has_docker() or not spec.has_stacks:
+        return _declared(ctx, cluster)
+    sources = read_sources(ctx.fleet, cluster, ctx.folder, read_values(spec, ctx.credentials))
+    if any(MIN_REPLICAS in text for source in sources for text in source.files.values()):
+        raise PlanRefused(
+            "not installed, because it may have one of the last copies of a replicated service",
+            host=host,
+            seen=f"no manager of {spec.name} answers, and this machine has no `docker` command to read its files",
+            next_step="install Docker's command line on this machine, which needs no engine, and run `pulumi up`",
+        )
+    return []
+
+
+def _doubt(fleet: Fleet, host: str, stock: Stock | None, shortage: _Shortage, recorded: set[str]) -> Doubt | None:
     volume = shortage.volume
     filled = (copy for copy in stock.copies if copy.kind is DATA and copy.filled) if stock else ()
     copies = tuple(copy for copy in filled if copy.volume == volume)
-    may_have_copy = bool(copies) if stock else shortage.is_suspected
+    may_have_copy = bool(copies) if stock else shortage.is_suspected or volume in recorded
     if not may_have_copy or is_abandoned(fleet.limits.abandon, host, [volume]):
         return None
     has = "has" if copies else "may have"

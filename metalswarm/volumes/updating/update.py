@@ -171,7 +171,7 @@ class ClusterVolumes:
             if host in self._notes.erased:
                 self._notes.cleared.add(host)
                 if guarded_services(self._ctx, self._cluster, seen.entries.values()):
-                    self._notes.replicated.add(host)
+                    self._notes.replicated[host] = self._cluster
             self._notes.erased.discard(host)
             if left := [what for what, hosts in self._remember().unbound.items() if host in hosts]:
                 self._warn(f"{host}: leaves the swarm, and this data does not move: {'; '.join(left)}")
