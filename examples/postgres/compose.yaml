@@ -20,6 +20,7 @@ services:
     environment:
       <<: *environment
       PATRONI_NAME: "{{.Node.Hostname}}"
+      CONSUL_KEY_PREFIX: # comes with `consul: [postgres]`
     volumes: [postgres:/var/lib/postgresql/data]
     # A new replica has a day to copy the data. A working one restarts after a minute without streaming.
     healthcheck: {test: [CMD, database, check], interval: 5s, timeout: 10s, retries: 12, start_period: 24h}

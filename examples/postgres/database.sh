@@ -39,7 +39,18 @@ fail() {
 start() {
     [ "$PGUSER" != replicator ] || fail "DB_USER cannot be replicator, which is the role of the replicas"
     configure
-    exec flock --no-fork /var/lib/postgresql/data patroni /etc/database/patroni.yaml
+    exec flock --no-fork /var/lib/postgresql/data database run
+}
+
+# A copy from the primary gets its control file last. Patroni would wait for a person if that copy was interrupted.
+run() {
+    data=/var/lib/postgresql/data/patroni
+    if [ -e $data/backup_label ] && [ ! -e $data/global/pg_control ]; then
+        echo "removing an unfinished copy of the data" >&2
+        find $data -mindepth 1 -maxdepth 1 ! -name backup_label -exec rm -r {} +
+        rm $data/backup_label
+    fi
+    exec patroni /etc/database/patroni.yaml
 }
 
 ask() { curl --fail --silent --max-time 5 "http://127.0.0.1:8008/$1"; }
@@ -97,14 +108,30 @@ dump() {
 dump_once() {
     export PGHOST=db PGCONNECT_TIMEOUT=10
     cd /var/lib/postgresql/data
-    pg_dumpall --globals-only --file .partial
+    # A new database has these two roles already, with the present password.
+    own=$(psql --no-align --tuples-only --command "SELECT quote_ident(current_user)")
+    pg_dumpall --globals-only |
+        grep -vF -e "CREATE ROLE $own;" -e "ALTER ROLE $own WITH " -e 'CREATE ROLE replicator;' \
+            -e 'ALTER ROLE replicator WITH ' >.partial
     mv .partial roles.sql
-    psql --no-align --tuples-only --command 'SELECT datname FROM pg_database WHERE NOT datistemplate' |
+    psql --no-align --tuples-only --command 'SELECT datname FROM pg_database WHERE datallowconn AND NOT datistemplate' |
         while IFS= read -r name; do
             PGDATABASE=$name pg_dump --format custom --compress 0 --file .partial
             mv .partial "./$(printf %s "$name" | sed 's|%|%25|g; s|/|%2F|g').dump"
             echo "dumped the database $name" >&2
         done
+}
+
+# Arguments: FILE OPTION... pg_restore writes the settings and grants of a database only if it also creates it.
+database_settings() {
+    dump=$1
+    shift
+    case " $* " in
+    *" --no-owner "*) unwanted='^CREATE DATABASE |^\\connect |^ALTER ROLE ' ;;
+    *) unwanted='^CREATE DATABASE |^\\connect ' ;;
+    esac
+    pg_restore --create --list "$dump" | grep -E '^[0-9]+; [0-9]+ [0-9]+ (ACL - )?DATABASE ' |
+        pg_restore --create --use-list /dev/stdin --file - "$@" "$dump" | grep -vE "$unwanted"
 }
 
 # One transaction, which pg_restore commits only after the whole dump.
@@ -121,8 +148,9 @@ load() {
     source=$(pg_restore --list "$file" | sed -n 's/^; *dbname: //p')
     [ "$source" = "$PGDATABASE" ] || fail "this is a dump of the database $source, not of $PGDATABASE; nothing was changed"
     {
+        echo 'BEGIN;'
+        database_settings "$file" "$@"
         cat <<'SQL'
-BEGIN;
 SET LOCAL client_min_messages = error;
 SELECT format('DROP SCHEMA IF EXISTS %I CASCADE', nspname) FROM pg_namespace
     WHERE nspname !~ '^pg_' AND nspname <> 'information_schema' \gexec
@@ -138,6 +166,7 @@ command=${1:-}
 [ $# = 0 ] || shift
 case $command in
 start) start ;;
+run) run ;;
 ctl) configure; exec patronictl --config-file /etc/database/patroni.yaml "$@" ;;
 psql) exec psql --host db "$@" ;;
 check) check ;;

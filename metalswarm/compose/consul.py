@@ -24,6 +24,9 @@ TRUSTED_KEY = "consul:trusted"
 API_PORT = 8501
 """Port of the HTTPS API of each agent."""
 
+PREFIX_VARIABLE = "CONSUL_KEY_PREFIX"
+"""A service that lists this variable without a value says that it needs Consul."""
+
 _UNREAD = "unread"
 
 
@@ -75,7 +78,7 @@ class ConsulAccess:
             "CONSUL_HTTP_ADDR": f"https://{self.name}:{API_PORT}",
             "CONSUL_CACERT": f"/run/secrets/{AUTHORITIES}",
             "CONSUL_HTTP_TOKEN_FILE": f"/run/secrets/{TOKEN}",
-            "CONSUL_KEY_PREFIX": key_prefix(stack),
+            PREFIX_VARIABLE: key_prefix(stack),
             "CONSUL_SERVERS": " ".join(f"{host}={address}" for host, address in self.servers.items()),
         }
 
@@ -88,6 +91,17 @@ def check_access(cluster: str, stack: str, access: ConsulAccess, normal: Mapping
             problems.add(place, "names no service of the stack", f"true, or some of {', '.join(services)}", value=name)
     for name in sorted(access.secrets.keys() & (normal.get("secrets") or {}).keys()):
         problems.add(place, f"adds the secret {name}, which the files have too", "another name in the files")
+
+
+def without_access(stack: str, access: ConsulAccess | None, normal: Mapping[str, Any]) -> Iterator[str]:
+    """Yield a warning for each service that asks for the prefix of its keys, and does not get Consul."""
+    for name, service in (normal.get("services") or {}).items():
+        has_access = access and (access.services is None or name in access.services)
+        if (service.get("environment") or {}).get(PREFIX_VARIABLE, "") is None and not has_access:
+            yield (
+                f"{stack}: warning: {name} needs Consul, because it has {PREFIX_VARIABLE} without a value. "
+                f"Add `consul: [{name}]` to the Docker stack"
+            )
 
 
 def with_consul(stack: str, access: ConsulAccess, normal: Mapping[str, Any]) -> dict[str, Any]:

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from metalswarm.compose.checking.checks import check_stacks
-from metalswarm.compose.consul import check_access, with_consul
+from metalswarm.compose.consul import check_access, with_consul, without_access
 from metalswarm.compose.history import remembered
 from metalswarm.compose.last_plans import LastPlans
 from metalswarm.compose.output_cache import OutputCache
@@ -112,6 +112,7 @@ def prepare_stacks(
     for source in sources:
         found = [*source.notes, *(find_notes(source, normal[source.name]) if source.name in normal else ())]
         notes += [*find_differences(source, normal.get(source.name) or {}), *found]
+        notes += without_access(source.name, source.consul, normal.get(source.name) or {})
     normal |= {
         one.name: with_consul(one.name, one.consul, normal[one.name]) for one in sources if one.consul and normal
     }

@@ -156,6 +156,8 @@ def test_a_dump_undoes_a_dropped_table_and_a_cut_dump_changes_nothing(site: Repl
     type_, dump = site.stack.shell, "/var/lib/postgresql/data/wagtail.dump"
     site.database("psql -c 'CREATE TABLE precious AS SELECT 42 AS answer'")
     site.database("psql -c 'CREATE SCHEMA app; CREATE TABLE app.kept ()' -c 'CREATE DATABASE \"a/b\"'")
+    site.database("psql -c 'CREATE DATABASE closed ALLOW_CONNECTIONS false' -c 'CREATE ROLE reader'")
+    site.database("psql -c 'ALTER DATABASE wagtail SET work_mem = 7168' -c 'GRANT ALL ON DATABASE wagtail TO reader'")
     type_("metalswarm run --write-volumes postgres-dump")
     site.database("psql -c 'DROP TABLE precious; CREATE TABLE app.later ()'")
     tables = "psql -Atc \"SELECT tablename FROM pg_tables WHERE tablename IN ('precious', 'later')\""
@@ -176,7 +178,9 @@ def test_the_dump_restores_a_database_whose_three_copies_are_lost(site: Replicat
     for host in HOSTS:
         stack.ssh(host, f"docker pause {site.container}")
     for host in HOSTS:
-        stack.ssh(host, f"rm -r {data}; docker kill {site.container}")
+        # n3 is left as after a power cut during its first copy.
+        loss = f"rm {data}/global/pg_control; touch {data}/backup_label" if host == "n3" else f"rm -r {data}"
+        stack.ssh(host, f"{loss}; docker kill {site.container}")
 
     stack.shell("metalswarm run -T postgres-dump cat /var/lib/postgresql/data/roles.sql >roles.sql")
 
@@ -186,7 +190,10 @@ def test_the_dump_restores_a_database_whose_three_copies_are_lost(site: Replicat
     wait_for("the empty replicas wait for a primary", all_wait, seconds=300, interval=3)
     stack.shell("printf 'postgres\\nYes I am aware\\n' | metalswarm run -T postgres database ctl remove postgres")
     site.await_whole()
-    stack.shell("metalswarm exec -T postgres database psql <roles.sql")
+    assert "PASSWORD" not in (stack.project.folder / "roles.sql").read_text()
+    stack.shell("metalswarm exec -T postgres database psql --set ON_ERROR_STOP=1 <roles.sql")
     stack.shell("metalswarm exec -T postgres database load <wagtail.dump")
     assert site.database("psql -Atc 'SELECT answer FROM precious'") == "42"
+    granted = "SELECT has_database_privilege('reader', 'wagtail', 'CREATE')"
+    assert site.database(f"psql -At -c 'SHOW work_mem' -c \"{granted}\"").split() == ["7MB", "t"]
     wait_for("the site is back", lambda: "Welcome" in site.visit("cms").text)

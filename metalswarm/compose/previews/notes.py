@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from metalswarm.cluster.preview import names_in_short
+from metalswarm.compose.consul import PREFIX_VARIABLE
 from metalswarm.compose.deployment import IGNORED
 from metalswarm.compose.services.stages import Dependencies
 from metalswarm.compose.services.volumes import (
@@ -65,7 +66,7 @@ def _unset_variables(normal: Mapping[str, Any]) -> Iterator[str]:
         (name, variable)
         for name, service in entries(normal, "services")
         for variable, value in (service.get("environment") or {}).items()
-        if value is None
+        if value is None and variable != PREFIX_VARIABLE
     ]
     if unset:
         services, variables = (sorted(set(names)) for names in zip(*unset, strict=True))

@@ -68,6 +68,8 @@ def _all_or_some_services(value: Any) -> Any:
     if isinstance(value, list | tuple):
         if not all(isinstance(name, str) and re.fullmatch(_OBJECT_NAME, name) for name in value):
             raise problem("has an entry that is not a service name", "true, false, or a list of services")
+    elif value in ("true", "false"):
+        raise problem("is text", f"{value} without quotes")
     elif not isinstance(value, bool):
         example = value if isinstance(value, str) and re.fullmatch(_OBJECT_NAME, value) else "db"
         raise problem("is not a list", f"true, false, or a list of services, like `[{example}]`")

@@ -79,6 +79,7 @@ def test_a_change_of_consul_releases_only_the_listed_services(tmp_path, edit):
     [
         ({"consul": ["pg"]}, "names no service of the stack; allowed: true, or some of db, web"),
         ({"consul": "pg"}, "a list of services, like `[pg]`"),
+        ({"consul": "true"}, "is text; allowed: true without quotes"),
         ({"consul": ["p g"]}, "has an entry that is not a service name"),
         ({"text": f"{SHOP}\nsecrets: {{{TOKEN}: {{external: true}}}}"}, f"adds the secret {TOKEN}"),
     ],
@@ -120,3 +121,12 @@ def test_the_example_of_postgres_can_be_included_without_a_warning(tmp_path, com
     assert len({service["image"].partition(":")[2] for service in services.values()}) == 1
     assert prepared.plan(SEED)["shop"]["minimums"] == {"shop_postgres": 2}
     assert not prepared.notes
+    assert services["postgres"]["environment"]["CONSUL_KEY_PREFIX"] == "stacks/shop/"
+
+
+@pytest.mark.parametrize("consul", [False, ["db"]])
+def test_the_example_of_postgres_warns_if_it_does_not_get_consul(tmp_path, compose_bin, consul):
+    shutil.copytree(CHECKOUT / "examples/postgres", tmp_path / "postgres")
+    stack = {"compose": True, "build": True, "secrets": {"DB_PASSWORD": "db"}}
+    prepared = prepare(tmp_path, consul=consul, text="include: [postgres/compose.yaml]", stack=stack)
+    assert "postgres needs Consul" in " ".join(prepared.notes)
