@@ -135,9 +135,10 @@ def _outputs() -> dict[str, set[str]]:
 
 def _outputs_of(component: type) -> set[str]:
     own = [base for base in component.__mro__ if base.__module__.startswith(("metalswarm.", "components."))]
-    declaration = r"^ +(?:self\.)?([a-z]\w*): pulumi\.Output\b|property\n +def ([a-z]\w*)"
-    found = {"".join(names) for base in own for names in re.findall(declaration, inspect.getsource(base), re.MULTILINE)}
-    return found & _documented(r"`(\w+)`")
+    source = "\n".join(map(inspect.getsource, own))
+    declared = re.findall(r"^ +(?:self\.)?([a-z]\w*): pulumi\.Output\b", source, re.MULTILINE)
+    assigned = {name for name in declared if re.search(rf"self\.{name}\b[^=\n(]* = ", source)}
+    return {*assigned, *re.findall(r"property\n +def ([a-z]\w*)", source)} & _documented(r"`(\w+)`")
 
 
 @cache
@@ -152,16 +153,15 @@ def _sources() -> dict[Path, str]:
 
 
 def _strings(pattern: str) -> Iterator[str]:
-    """Yield the scripts and Python's strings, but not its docstrings, from the files that match."""
+    """Yield Python's strings that match as a whole, and the scripts. A message may name what nothing reads."""
     for path, text in _sources().items():
         if not re.search(pattern, text):
             continue
         if path.suffix != ".py":
             yield text
             continue
-        nodes = [*ast.walk(ast.parse(text))]
-        docstrings = {node.value for node in nodes if isinstance(node, ast.Expr)}
-        yield from (str(node.value) for node in nodes if isinstance(node, ast.Constant) and node not in docstrings)
+        strings = (str(node.value) for node in ast.walk(ast.parse(text)) if isinstance(node, ast.Constant))
+        yield from (string for string in strings if re.fullmatch(f"{pattern}=?", string))
 
 
 def _documented(pattern: str) -> set[str]:
@@ -184,7 +184,8 @@ def _secrets() -> set[str]:
 def _labels() -> set[str]:
     """Return the documented labels of services, volumes and nodes that the code uses."""
     constant = re.compile(r'^[A-Z_, ]+ = "(metalswarm\.[a-z-]+)\.?"', re.MULTILINE)
-    used = {name for text in _sources().values() for name in constant.findall(text)}
+    own = (text for path, text in _sources().items() if "program" not in path.parts)  # hosts' programs have copies
+    used = {name for text in own for name in constant.findall(text)}
     return used & _documented(r"\bmetalswarm\.[a-z][a-z-]*") - {"metalswarm.run"}  # in the manual, the function
 
 
