@@ -94,7 +94,7 @@ def _download(folder: Path) -> None:
     try:
         RELEASE.download(root)
     except DOWNLOAD_ERRORS as error:
-        say(f"Go {RELEASE.version} cannot be downloaded ({error}): getting Go from conda-forge instead")
+        say(f"getting Go from conda-forge, because Go {RELEASE.version} cannot be downloaded ({error})")
         root.rmdir()
         # This package also has its GOROOT in `go`, and needs no C library.
         install_from_conda_forge(f"go-nocgo={RELEASE.version.rpartition('.')[0]}", folder)

@@ -62,7 +62,7 @@ def official(release: Release, *, built: str) -> Path | None:
     try:
         return cached(release.cache_name, release.download) / release.name
     except DOWNLOAD_ERRORS as error:
-        say(f"{release.name} {release.version} cannot be downloaded ({error}): building it instead")
+        say(f"building {release.name} {release.version}, because it cannot be downloaded ({error})")
         return None
 
 

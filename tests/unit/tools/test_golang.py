@@ -71,7 +71,7 @@ def test_conda_forge_has_a_go_for_machines_that_cannot_download_the_release(modu
     version, standard_library = go_output(module, "env", "GOVERSION"), go_output(module, "list", "fmt")
     assert is_at_least(version.strip().removeprefix("go"), needed_version(ROOT / "tools/go/pulumi"))
     assert standard_library == "fmt\n"
-    assert "getting Go from conda-forge instead" in capsys.readouterr().err
+    assert "getting Go from conda-forge" in capsys.readouterr().err
 
 
 def test_the_pinned_release_can_build_every_module() -> None:
