@@ -351,7 +351,7 @@ class Ledger:
         self.had_data -= {one for one in bound if command.says(_EMPTY, one) and command.says(_RENAMED, one)}
         for name, _, volume in (one.partition("/") for one in command.abandon):
             if bound.get(volume) != name:
-                rows = self._world.hosts[name].rows(volume)
+                rows = self._world.hosts[name].rows(volume) | self.erased.get((name, volume), 0)
                 current = self._world.hosts[bound[volume]].volumes.get(volume, {}) if volume in bound else {}
                 self.give_up(volume, rows & ~current[DATA].rows if DATA in current else rows)
 

@@ -38,7 +38,7 @@ _STEPS = {
     r"^switch the host off.*`metalswarm power (n\d+) off": [r"off \1", "up"],
     r"^run `metalswarm power (n\d+) off": [r"off \1", "status"],
     r"^run `metalswarm heal (n\d+)`": [r"heal \1", "up"],
-    r"^run `metalswarm volume restore ([\w ]+) --time latest`": [r"restore-volumes \1", "status"],
+    r"^run `metalswarm volume restore ([\w ]+) --time latest`": [r"restore-as-advised \1"],
     r"^run `metalswarm status`": ["status"],
     r"^run `metalswarm volume backup": ["volume-backup", "status"],
     r"^run `metalswarm ssh n\d+ 'docker node rm --force ([\w-]+)'`": [r"remove-node \1", "status"],

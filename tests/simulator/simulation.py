@@ -217,8 +217,8 @@ class Simulation:
         """Run `metalswarm volume prune`."""
         self.run(volume.prune, Command())
 
-    def run(self, call: Callable[[], None], command: Command, kill: int = 0) -> None:
-        """Run a command of `metalswarm volume`, and kill it at a boundary."""
+    def run(self, call: Callable[[], None], command: Command, kill: int = 0) -> str:
+        """Run a command of `metalswarm volume`, and kill it at a boundary. Return its output."""
         output = io.StringIO()
         with self.command(command, {kill: self.world.kill}), redirect_stdout(output), redirect_stderr(output):
             try:
@@ -226,6 +226,7 @@ class Simulation:
             except (typer.Exit, MetalError, Killed) as error:
                 print("the command is killed" if self.world.killed else error)
             self.world.log(output.getvalue())
+        return output.getvalue()
 
     def heal(self, *hosts: str, powered_off: bool = False) -> None:
         """Run `metalswarm heal`."""

@@ -316,14 +316,19 @@ class Operator(EditSteps, ReplicatedSteps, SiteSteps):
     def volume_restore(self, stack: str, kill: str = "0") -> None:
         self.restore_volumes(*self._volumes(stack), kill=kill)
 
-    def restore_volumes(self, *names: str, kill: str = "0") -> None:
+    def restore_as_advised(self, *names: str) -> None:
+        """Restore volumes. A refusal has the next advice."""
+        self.advice = self.restore_volumes(*names).partition("next: ")[2].strip()
+
+    def restore_volumes(self, *names: str, kill: str = "0") -> str:
         volumes, ledger = [*names], self.world.ledger
         before = {name: ledger.stored(name) & ledger.owed[name] for name in volumes}
         command = Command(actions=[Action(Verb.OUTAGE, "blue", "*_db")], restores=volumes)
-        self.simulation.run(partial(volume_backups.restore, volumes, "latest"), command, int(kill))
+        output = self.simulation.run(partial(volume_backups.restore, volumes, "latest"), command, int(kill))
         self.drifted |= bool(int(kill))
         for name in (name for name in volumes if before[name] & ~ledger.stored(name)):
             ledger.report("a restore does not keep what it replaces", name)
+        return output
 
     def recover(self) -> None:
         recovery.recover(self)
