@@ -21,6 +21,7 @@ from tests.engine.project import CHECKOUT
 from tests.lab.labs import small_lab
 from tests.lab.stack import LabStack
 from tools.consul import consul
+from tools.kernel import kernel
 from tools.pulumi import pulumi
 
 COMMAND = "make bench-failures"
@@ -56,6 +57,8 @@ def _measure_all(events: Sequence[Event], *, own_kernel: bool) -> list[Event]:
 @contextmanager
 def _described_sites(*, own_kernel: bool) -> Iterator[TwoSites]:
     os.environ["PATH"] += f":{docker_compose(LabSpec.cache, Run()).parent}:{consul().parent}"
+    if own_kernel:  # Debian's build is too slow for three hosts with databases
+        os.environ["METALSWARM_LAB_KERNEL"] = os.environ.get("METALSWARM_LAB_KERNEL") or str(kernel())
     with (
         small_lab(hosts=3 if own_kernel else 4, own_kernel=own_kernel) as lab,
         Pebble(lab.spec.directory / "pebble", str(lab.spec.mirror_address)) as pebble,
