@@ -50,19 +50,20 @@ def is_in_dns(stack: LabStack) -> bool:
     return "web" in stack.ssh("n2", f"docker exec {CONTAINER} ping -c1 -W1 tasks.web | grep PING", check=False)
 
 
-def elect_during_start(stack: LabStack) -> None:
-    """Restart the only manager. Return when Swarm calls the task running."""
-    wait_for("a task starts", lambda: stack.ssh("n2", "docker ps -qf health=starting"), seconds=180)
+def elect_during_start(stack: LabStack, service: str) -> None:
+    """Restart the only manager. Return when Swarm calls the service's task running."""
+    starting = f"docker ps -qf health=starting -f name={service}"
+    wait_for("a task starts", lambda: stack.ssh("n2", starting), seconds=180)
     stack.ssh("n1", "systemctl restart docker")
-    state = "docker service ps $(docker service ls -q) -f desired-state=running --format '{{.CurrentState}}'"
+    state = f"docker service ps {service} -f desired-state=running --format '{{{{.CurrentState}}}}'"
     wait_for("Swarm calls it running", lambda: "Running" in stack.ssh("n1", state, check=False), seconds=120)
-    assert stack.ssh("n2", "docker ps -qf health=starting")
+    assert stack.ssh("n2", starting)
 
 
 def test_status_names_the_task_and_its_advice_restarts_it(stack: LabStack) -> None:
     assert is_in_dns(stack)
     stack.ssh("n2", f"touch /root/slow; docker kill {CONTAINER}")
-    elect_during_start(stack)
+    elect_during_start(stack, "shop_web")
     stack.ssh("n2", "rm /root/slow")
     wait_for("it is healthy", lambda: stack.ssh("n2", "docker ps -qf health=healthy"))
     assert not is_in_dns(stack)
@@ -82,8 +83,8 @@ def test_a_release_ends_only_with_a_task_in_the_dns(stack: LabStack) -> None:
     with ThreadPoolExecutor(1) as background:
         update = background.submit(stack.up)
         try:
-            elect_during_start(stack)
-            falsely_running = stack.ssh("n2", f"echo {CONTAINER}")
+            elect_during_start(stack, "blog_web")  # the file also makes the old service start again
+            falsely_running = stack.ssh("n2", "docker ps -qf name=blog_web")
         finally:
             stack.ssh("n2", "rm /root/slow")
         update.result().expect()
