@@ -32,9 +32,10 @@ class Observation:
         """Send requests from before the block until the cluster is whole again. Then look for each write."""
         sites = self.sites
         senders = {name: partial(sites.write, name) for name in DATABASES} | {_STATIC: sites.read_static_page}
+        rate = 1 if sites.stack.lab.spec.own_kernel else 4  # more would leave such hosts no time to start tasks
         with ExitStack() as running:
             for name, send in senders.items():
-                self._clients[name] = running.enter_context(writing(send, sites.addresses))
+                self._clients[name] = running.enter_context(writing(send, sites.addresses, rate))
             self.await_service(*senders)
             began = time.monotonic()
             yield

@@ -13,7 +13,6 @@ from threading import Event, Thread
 from tests.acme import Page
 from tests.waiting import wait_for
 
-_PAUSE_SECONDS = 0.25
 _NUMBERS = itertools.count()
 
 
@@ -41,8 +40,8 @@ class Writes:
 
 
 @contextmanager
-def writing(send: Callable[[str, str], Page], hosts: Sequence[str]) -> Iterator[Writes]:
-    """Start four writes a second, through each host in turn. A write that hangs does not delay the next one.
+def writing(send: Callable[[str, str], Page], hosts: Sequence[str], per_second: int = 4) -> Iterator[Writes]:
+    """Start writes at a fixed rate, through each host in turn. A write that hangs does not delay the next one.
 
     :param send: gets a host and a new text.
     """
@@ -57,7 +56,7 @@ def writing(send: Callable[[str, str], Page], hosts: Sequence[str]) -> Iterator[
     def start_writes() -> None:
         with ThreadPoolExecutor(64) as threads:
             for host in itertools.cycle(hosts):
-                if done.wait(_PAUSE_SECONDS):
+                if done.wait(1 / per_second):
                     return
                 threads.submit(write, host, f"note-{next(_NUMBERS)}")
 
