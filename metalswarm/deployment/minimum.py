@@ -96,15 +96,15 @@ class ReleaseGuard:
         wanted = replace(count.service, constraints=tuple((deploy.get("placement") or {}).get("constraints") or ()))
         working = count.hosts(*MAY_WORK)
         staying = working & {node.host for node in nodes if fits(wanted, node)}
-        healthy = len(staying & count.hosts(Health.HEALTHY))
-        kept = healthy
+        healthy = staying & count.hosts(Health.HEALTHY)
+        kept = len(healthy)
         if (replicas := int(deploy.get("replicas") or 0)) < (count.service.replicas or 0):
             # Swarm may keep any task that it calls running, and remove a healthy one instead.
             running = (task for task in _current(entry, tasks) if task["Status"]["State"] == "running")
-            broken = {hosts.get(task["NodeID"], "") for task in running} - count.hosts(Health.HEALTHY)
-            kept = min(healthy, replicas - len(broken))
+            useless = {hosts.get(task["NodeID"], "") for task in running} - healthy
+            kept = min(kept, replicas - len(useless))
         restarts = bool(staying & self._replaced(entry, tasks, hosts))
-        stops_a_replica = restarts or staying != working or kept < healthy
+        stops_a_replica = restarts or staying != working or kept < len(healthy)
         return stops_a_replica and kept - int(restarts) < count.minimum
 
     def _replaced(self, entry: Entry, tasks: Sequence[Entry], hosts: Mapping[str, str]) -> set[str]:

@@ -188,6 +188,17 @@ def test_fewer_replicas_leave_the_minimum_if_swarm_calls_a_broken_one_running(st
     assert {"n1", "n2"} <= healthy_hosts(user.world)
 
 
+def test_fewer_replicas_and_new_constraints_do_not_each_stop_other_replicas(start):
+    user = start("small")
+    user.play("remove-stack a; replicated")
+    user.pg["deploy"] |= {"mode": "replicated", "replicas": 4, "placement": {"max_replicas_per_node": 1}}
+    user.succeeds("minimum 2; up")
+    user.pg["deploy"]["replicas"] = 3
+    user.pg["deploy"]["placement"]["constraints"] = ["node.hostname != n4"]
+    assert "in several updates" in user.fails("pg-version; up")
+    assert len(healthy_hosts(user.world)) == 4
+
+
 def test_a_service_is_not_created_again_with_its_minimum(user):
     user.pg["deploy"] |= {"mode": "replicated", "replicas": 3}
     user.pg["deploy"]["placement"]["max_replicas_per_node"] = 1

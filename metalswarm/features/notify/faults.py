@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from metalswarm.cluster.scheduled_job import jobs_in, schedule_of
@@ -58,7 +58,7 @@ class Swarm:
     """The answers of a manager.
 
     :ivar labels: of the swarm, with the bindings of its volumes.
-    :ivar listed: the number of a service's tasks in Swarm's DNS, by its name, as far as this manager knows it.
+    :ivar networks: verbose inspections of the networks of :func:`networks_of_replicas`, by ID.
     """
 
     configs: Sequence[Entry]
@@ -66,7 +66,7 @@ class Swarm:
     tasks: Sequence[Entry]
     nodes: Sequence[Entry]
     labels: Mapping[str, str]
-    listed: Mapping[str, int] = field(default_factory=dict)
+    networks: Mapping[str, Entry] = field(default_factory=dict)
 
     def faults(self, now: int) -> Faults:
         faults = dict(self._of_nodes())
@@ -135,7 +135,7 @@ class _Service:
         running = (task for task in self.tasks if _state(task) == task["DesiredState"] == "running")
         count = len({task.get("NodeID") for task in running} & ready)
         # After an election, Swarm also calls a broken replica running. Only healthy ones are in its DNS.
-        count = min(count, self.swarm.listed.get(name, count))
+        count = min([count, *self._tasks_in_dns()])
         if not minimum or count > minimum:
             return {}
         seen, advice = f"{count} running, and its minimum is {minimum}", "`metalswarm status` shows what to do"
@@ -143,6 +143,12 @@ class _Service:
         if count < minimum:
             faults[f"minimum of {name}"] = Fault(f"service {name} has too few replicas: {seen}", _PATIENCE, advice)
         return faults
+
+    def _tasks_in_dns(self) -> Iterator[int]:
+        """Count them on each of the service's networks. A host knows them only where it has a container."""
+        for network in (self.swarm.networks.get(id_, {}) for id_ in networks_of_replicas([self.entry])):
+            if network.get("Containers"):
+                yield len((network.get("Services") or {}).get(self.entry["Spec"]["Name"], {}).get("Tasks") or ())
 
     def _of_job(self) -> Faults:
         """Check the latest run of a job of a release."""
@@ -205,12 +211,6 @@ def networks_of_replicas(services: Sequence[Entry]) -> set[str]:
     """Return the IDs of the networks of the services with a minimum."""
     templates = (service["Spec"]["TaskTemplate"] for service in services if _minimum_of(service))
     return {network["Target"] for template in templates for network in template.get("Networks") or ()}
-
-
-def count_listed(networks: Iterable[Entry]) -> dict[str, int]:
-    """Read verbose inspections. They name the tasks only if this host has a container on the network."""
-    services = (pair for network in networks for pair in (network.get("Services") or {}).items())
-    return {name: len(service.get("Tasks") or ()) for name, service in services}
 
 
 def _minimum_of(service: Entry) -> int:

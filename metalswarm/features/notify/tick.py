@@ -13,7 +13,7 @@ from typing import Any
 
 from metalswarm.cluster.timer_records import NOTIFY_RECORD, content_of, records_in
 from metalswarm.features.notify.alerts import Alerts, Fault, Faults, planned
-from metalswarm.features.notify.faults import Swarm, backup_fault, certificate_fault, count_listed, networks_of_replicas
+from metalswarm.features.notify.faults import Swarm, backup_fault, certificate_fault, networks_of_replicas
 from metalswarm.features.notify.routes import ROUTES_SECONDS, ask_proxy, has_proxy, publish, route_faults
 from metalswarm.features.notify.webhook import LINES_PER_POST, Undelivered, ping, post
 from metalswarm.features.timers.engine import Engine, EngineError
@@ -138,8 +138,8 @@ class Tick:
         get = self._engine.get
         labels = get("/swarm")["Spec"].get("Labels") or {}
         services = get("/services")
-        listed = count_listed(get(f"/networks/{network}?verbose=true") for network in networks_of_replicas(services))
-        swarm = Swarm(get("/configs"), services, get("/tasks"), get("/nodes"), labels, listed)
+        networks = {id_: get(f"/networks/{id_}?verbose=true") for id_ in networks_of_replicas(services)}
+        swarm = Swarm(get("/configs"), services, get("/tasks"), get("/nodes"), labels, networks)
         config = records_in(swarm.configs).get(NOTIFY_RECORD)
 
         def store(alerts: Alerts) -> None:

@@ -71,12 +71,12 @@ class ReplicaGuard:
         health, waiting = TaskHealth(self.ctx), self.ctx.shared(_WaitingHosts)
 
         def probe() -> bool | Pending:
-            pending = self.obstacle()
+            if pending := self.obstacle():
+                waiting.add(self.host)
             restart_unlisted(health, self.manager, self.needed)
             is_worthwhile = all(count.is_catching_up(changing_hosts(self.ctx) - waiting) for count in self.needed)
             return replace(pending, last=False) if pending and is_worthwhile else True
 
-        waiting.add(self.host)
         try:
             wait_until(_WHAT, probe, deadline=self.ctx.run.deadline(self.ctx.fleet.deadlines.move), host=self.host)
         finally:

@@ -262,7 +262,7 @@ class _Watches:
         return {watch.name: watch.outcome for watch in self._services.values() if watch.state.problem}
 
     def _examine(self, watch: _Watch, entry: Mapping[str, Any], nodes: Sequence[NodeCandidate]) -> ServiceState:
-        """A broken replica may be starting for a day. It holds up no update that changes neither it nor its node."""
+        """Pass over a broken replica, which may be starting for a day, unless this update changes it or its node."""
         state = examine_service(entry, watch.tasks, nodes)
         is_redundant = state.phase is Phase.STARTS and 0 < minimum_of(entry) <= state.running
         if not (is_redundant and watch.name in self._health.spared):

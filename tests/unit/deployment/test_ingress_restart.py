@@ -18,7 +18,7 @@ def test_a_cancelled_restart_restores_the_replicas(names, monkeypatch):
     spec = {"Mode": {"Replicated": {"Replicas": 2}}, "TaskTemplate": {}}
     entries = {name: {"ID": name, "Version": {"Index": 1}, "Spec": {**spec, "Name": name}} for name in names}
 
-    def service_update(name, version, spec):
+    def service_update(name, version, spec, *, rollback):
         replicas[name].append(spec["Mode"]["Replicated"]["Replicas"])
         run.cancel.set()
 

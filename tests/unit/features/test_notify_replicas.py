@@ -39,6 +39,10 @@ def test_a_replica_that_swarm_only_calls_running_is_no_spare(world, watch):
     world.services["pg"]["Spec"]["TaskTemplate"]["Networks"] = [{"Target": "shop"}]
     world.networks["shop"] = {"Name": "shop"}  # the leader has no container on it
     assert not watch(700)
+    world.networks["shop"]["Containers"] = {"1": {}}
     world.networks["shop"]["Services"] = {"pg": {"Tasks": [{"Name": "pg.n1"}, {"Name": "pg.n2"}]}}
     (line,) = watch(700)
     assert line.startswith("blue: service pg has no replica to spare: 2 running")
+    del world.networks["shop"]["Services"]
+    (line,) = watch(60)
+    assert line.startswith("blue: service pg has too few replicas: 0 running")
