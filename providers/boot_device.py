@@ -15,7 +15,8 @@ from metalswarm.host.identity import is_replaced, refuse_other_metal
 from metalswarm.machine.plan import DeleteReason, DiskLoss, disk_loss, ends_incarnation, is_wiped
 from metalswarm.machine.spec import MachineSpec, generation_of
 from metalswarm.machine.unsaved import begun_generation, continue_installation
-from metalswarm.providers.resource import HostResource, incarnation_of
+from metalswarm.providers.properties import incarnation_of
+from metalswarm.providers.resource import HostResource
 from metalswarm.rollout.change import Installed
 from metalswarm.rollout.disks import known_loss
 from metalswarm.runtime.provider import leftovers

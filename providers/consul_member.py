@@ -14,7 +14,8 @@ from metalswarm.consul.spec import MemberSpec
 from metalswarm.pki.renewal import CONSUL_RENEW_DAYS, is_due
 from metalswarm.providers.leaving import cluster_is_destroyed, last_is_given_up, leave_swarm
 from metalswarm.providers.members import dismiss_host
-from metalswarm.providers.resource import HostResource, spec_of
+from metalswarm.providers.properties import spec_of
+from metalswarm.providers.resource import HostResource
 from metalswarm.runtime.provider.process import process
 
 __all__ = ["ConsulMember"]

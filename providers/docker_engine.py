@@ -15,7 +15,8 @@ from metalswarm.docker.store import hidden_images, store_left_by
 from metalswarm.errors import PlanRefused
 from metalswarm.pki.renewal import ENGINE_RENEW_DAYS, is_due
 from metalswarm.providers.features import FeatureResource
-from metalswarm.providers.resource import HostResource, pinned_access, spec_of
+from metalswarm.providers.properties import pinned_access, spec_of
+from metalswarm.providers.resource import HostResource
 from metalswarm.runtime.provider.process import process
 
 __all__ = ["DockerEngine"]

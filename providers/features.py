@@ -16,7 +16,8 @@ from metalswarm.features.plan import (
     is_outdated,
     revision_outputs,
 )
-from metalswarm.providers.resource import HostResource, pinned_access
+from metalswarm.providers.properties import pinned_access
+from metalswarm.providers.resource import HostResource
 from metalswarm.rollout.change import Change, Operation
 from metalswarm.runtime.provider.process import process
 

@@ -15,7 +15,7 @@ from metalswarm.machine.plan import DeleteReason
 from metalswarm.machine.spec import generation_of
 from metalswarm.providers.features import FeatureResource
 from metalswarm.providers.leaving import await_successors
-from metalswarm.providers.resource import incarnation_of, pinned_access
+from metalswarm.providers.properties import incarnation_of, pinned_access
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.codec import decode
 from metalswarm.settings.spec import HookSpec

@@ -15,7 +15,7 @@ from metalswarm.machine.plan import OFF, SEEN_WRONG, DeleteReason, wipes
 from metalswarm.machine.spec import MachineSpec, generation_of
 from metalswarm.providers.features import FeatureResource
 from metalswarm.providers.members import admit_host
-from metalswarm.providers.resource import incarnation_of, pinned_access, spec_of
+from metalswarm.providers.properties import incarnation_of, pinned_access, spec_of
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.spec import OnLeave, PowerState
 

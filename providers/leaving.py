@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from metalswarm.cluster.quorum import abandons_data
 from metalswarm.machine.plan import DeleteReason, is_destroying_cluster
 from metalswarm.machine.spec import generation_of
-from metalswarm.providers.resource import incarnation_of, pinned_access
+from metalswarm.providers.properties import incarnation_of, pinned_access
 from metalswarm.runtime.provider.process import process
 
 if TYPE_CHECKING:

@@ -9,7 +9,8 @@ import pulumi
 from pulumi.dynamic import Resource
 
 from metalswarm.providers.leaving import await_successors, cluster_is_destroyed, last_is_given_up
-from metalswarm.providers.resource import HostResource, spec_of
+from metalswarm.providers.properties import spec_of
+from metalswarm.providers.resource import HostResource
 from metalswarm.runtime.provider.process import process
 from metalswarm.stackengine.spec import ManagerNodeSpec
 
@@ -47,7 +48,7 @@ class ManagerNodeProvider(HostResource):
 
     def delete_remote(self, props: dict[str, Any]) -> None:
         from metalswarm.stackengine.node import remove_manager_node
-        from metalswarm.swarm.membership.drain import refuse_needed_host
+        from metalswarm.swarm.membership.needed import refuse_needed_host
         from metalswarm.volumes.updating.update import ClusterVolumes
 
         ctx = process.ctx(str(props["owner"]))

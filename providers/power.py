@@ -11,7 +11,8 @@ from metalswarm.cluster.diff import BEGUN
 from metalswarm.machine.plan import leave_action
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.providers.boot_device import machine_spec
-from metalswarm.providers.resource import HostResource, incarnation_of
+from metalswarm.providers.properties import incarnation_of
+from metalswarm.providers.resource import HostResource
 from metalswarm.runtime.provider.process import process
 
 __all__ = ["Power"]

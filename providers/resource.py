@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
-from dataclasses import replace
-from typing import TYPE_CHECKING, Any, ClassVar, Literal, TypeVar
+from typing import TYPE_CHECKING, Any, ClassVar, Literal
 
 from pulumi.dynamic import (
     CheckFailure,
@@ -24,20 +23,16 @@ from metalswarm.cluster.diff import BEGUN, compare, plain, wants_eviction
 from metalswarm.errors import SILENT, BmcFault, Cancelled, HostFault, MetalError, PlanRefused, SettingsError
 from metalswarm.machine.plan import OFF, DeleteReason, unseen
 from metalswarm.machine.unsaved import UnsavedChange
+from metalswarm.providers.properties import incarnation_of, pinned_access
 from metalswarm.rollout.change import Change, Operation, disruptions, explained
 from metalswarm.runtime.provider.destroying import prepare_destroy
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.provider.stall import note_path
 from metalswarm.runtime.server.unfinished import Unfinished
-from metalswarm.settings.access import Access
-from metalswarm.settings.codec import decode, defaults, encode
+from metalswarm.settings.codec import defaults
 
 if TYPE_CHECKING:
     from metalswarm.context import Context
-
-__all__ = ["HostResource", "incarnation_of", "pinned_access", "spec_of"]
-
-T = TypeVar("T")
 
 _SILENT = (BmcFault.TIMEOUT, BmcFault.UNREACHABLE, *SILENT)
 # Faults of the login. Another resource of the host would see the same.
@@ -468,31 +463,6 @@ def _keep_unfinished(id_: str, may_be_begun: bool, outputs: dict[str, Any] | Non
         if not may_be_begun:
             raise
         raise Unfinished(str(error), id_=id_, outputs=outputs) from error
-
-
-def pinned_access(props: dict[str, Any]) -> Access:
-    """Return how to connect to the host: as the inventory says now, also for a resource of an earlier update.
-
-    Without a host key in the inventory, the one that `HostReady` saw is used.
-    """
-    access = decode(Access, props["access"])
-    ctx = process.ctx(str(props["owner"]))
-    facts = None if ctx.is_replaced(access.host) else ctx.fleet.facts(access.host)
-    access = access.routed_as(facts.access) if facts else access
-    if facts and (facts.access.own_address, facts.access.port) == (access.own_address, access.port):
-        key = facts.access.host_key or access.host_key
-        access = replace(facts.access, address=access.address, outer=access.outer, host_key=key)
-    return replace(access, host_key=access.host_key or str(props.get("host_key") or "") or None)
-
-
-def spec_of(kind: type[T], props: dict[str, Any]) -> T:
-    """Read a spec from the inputs or outputs of its resource."""
-    return decode(kind, {**props, "access": encode(pinned_access(props))})
-
-
-def incarnation_of(props: dict[str, Any]) -> str:
-    """Return the incarnation in the id of the resource below, which has it from `BootDevice`. Empty without one."""
-    return str(props.get("parent_id", "")).partition("/")[2].partition("/")[0]
 
 
 def _condition(error: MetalError) -> str:

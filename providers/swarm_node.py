@@ -11,7 +11,8 @@ import pulumi
 from pulumi.dynamic import DiffResult, Resource
 
 from metalswarm.providers.leaving import await_successors, leave_swarm
-from metalswarm.providers.resource import HostResource, spec_of
+from metalswarm.providers.properties import spec_of
+from metalswarm.providers.resource import HostResource
 from metalswarm.rollout.change import joins_again
 from metalswarm.runtime.provider.process import process
 from metalswarm.swarm.spec import MEMBER, NodeSpec, may_displace_tasks

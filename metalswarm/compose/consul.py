@@ -72,6 +72,9 @@ class ConsulAccess:
             secrets={name: values.get(value_key(stack, name), _UNREAD) for name in (TOKEN, AUTHORITIES)},
         )
 
+    def covers(self, service: str) -> bool:
+        return self.services is None or service in self.services
+
     def variables(self, stack: str) -> dict[str, str]:
         """Return the environment of a service. Consul's own command and libraries read the first three."""
         return {
@@ -96,8 +99,7 @@ def check_access(cluster: str, stack: str, access: ConsulAccess, normal: Mapping
 def without_access(stack: str, access: ConsulAccess | None, normal: Mapping[str, Any]) -> Iterator[str]:
     """Yield a warning for each service that asks for the prefix of its keys, and does not get Consul."""
     for name, service in (normal.get("services") or {}).items():
-        has_access = access and (access.services is None or name in access.services)
-        if (service.get("environment") or {}).get(PREFIX_VARIABLE, "") is None and not has_access:
+        if (service.get("environment") or {}).get(PREFIX_VARIABLE, "") is None and not (access and access.covers(name)):
             yield (
                 f"{stack}: warning: {name} needs Consul, because it has {PREFIX_VARIABLE} without a value. "
                 f"Add `consul: [{name}]` to the Docker stack"
@@ -119,7 +121,7 @@ def with_consul(stack: str, access: ConsulAccess, normal: Mapping[str, Any]) -> 
         }
 
     services = {
-        name: connected(service) if access.services is None or name in access.services else service
+        name: connected(service) if access.covers(name) else service
         for name, service in (normal.get("services") or {}).items()
     }
     secrets = {name: {"name": name, "external": True} for name in access.secrets}

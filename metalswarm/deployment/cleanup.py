@@ -18,11 +18,12 @@ from metalswarm.deployment.plan import (
 )
 from metalswarm.docker.api import PASSING_ERRORS, DockerApi, EngineRefused
 from metalswarm.errors import ClusterError
+from metalswarm.swarm.managers import Managers
 from metalswarm.swarm.supervision.durations import (
     own_update_seconds,
 )
+from metalswarm.swarm.supervision.removal import await_ended
 from metalswarm.swarm.supervision.scheduled import forget_removed_jobs
-from metalswarm.swarm.supervision.services import Managers, await_ended
 from metalswarm.swarm.tasks.listing import read_tasks, task_of
 from metalswarm.swarm.tasks.one_offs import has_ended, is_one_off
 from metalswarm.wait import Pending, wait_until

@@ -6,8 +6,8 @@ from metalswarm.consul.stack_tokens import await_authority, grant_access
 from metalswarm.context import Context
 from metalswarm.docker.api import PASSING_ERRORS
 from metalswarm.locks import timeout
+from metalswarm.swarm.managers import any_manager
 from metalswarm.swarm.supervision.arrivals import arriving_hosts
-from metalswarm.swarm.supervision.services import any_manager
 from metalswarm.wait import Pending, wait_until
 
 

@@ -40,12 +40,11 @@ from metalswarm.deployment.verify import failed_updates
 from metalswarm.errors import Cancelled, ClusterError, MetalError, PlanRefused
 from metalswarm.swarm.health.state import Health
 from metalswarm.swarm.health.tasks import find_ailing
-from metalswarm.swarm.managers import ReachableManagers, open_manager
+from metalswarm.swarm.managers import ReachableManagers, any_manager, open_manager
 from metalswarm.swarm.network.mtu import detected_mtu
 from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
 from metalswarm.swarm.stacks_values import read_values
 from metalswarm.swarm.supervision.arrivals import await_cards
-from metalswarm.swarm.supervision.services import any_manager
 from metalswarm.swarm.tasks.listing import read_tasks
 
 __all__ = [

@@ -22,6 +22,7 @@ from metalswarm.docker.api import DockerApi
 from metalswarm.errors import Cancelled, MetalError
 from metalswarm.host.connection import connect
 from metalswarm.parallel import in_parallel
+from metalswarm.swarm.managers import Managers
 from metalswarm.swarm.network.forwarding import (
     Forwarding,
     Gap,
@@ -32,7 +33,6 @@ from metalswarm.swarm.network.forwarding import (
 )
 from metalswarm.swarm.redundancy.observe import minimum_of
 from metalswarm.swarm.supervision.advice import STAYS_CLOSED, PortProblem
-from metalswarm.swarm.supervision.services import Managers
 from metalswarm.swarm.tasks.listing import read_candidates
 from metalswarm.swarm.tasks.service_state import Phase, ServiceState, is_job
 from metalswarm.wait import Pending, wait_until

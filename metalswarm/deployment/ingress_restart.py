@@ -12,10 +12,10 @@ from metalswarm.context import Context
 from metalswarm.deployment.manager import services_named, update_service
 from metalswarm.deployment.objects import Entry, id_of, name_of, update_status
 from metalswarm.docker.api import PASSING_ERRORS, DockerApi
+from metalswarm.swarm.managers import Managers, any_manager
 from metalswarm.swarm.supervision.durations import (
     own_update_seconds,
 )
-from metalswarm.swarm.supervision.services import Managers, any_manager
 from metalswarm.swarm.tasks.service_state import STOPPED, Phase, ServiceState
 from metalswarm.wait import Pending, wait_until
 

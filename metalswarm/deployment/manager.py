@@ -19,7 +19,7 @@ from metalswarm.docker.api import PASSING_ERRORS, DockerApi, EngineRefused, Engi
 from metalswarm.errors import HostError
 from metalswarm.host.connection import connect
 from metalswarm.ssh.session import Ssh
-from metalswarm.swarm.supervision.services import Managers
+from metalswarm.swarm.managers import Managers
 from metalswarm.swarm.tasks.service_state import is_job
 from metalswarm.wait import Pending, wait_until
 
@@ -110,15 +110,19 @@ def update_service(
         f"a manager accepts the change of service {service}",
         probe,
         deadline=ctx.run.deadline(ctx.fleet.deadlines.swarm),
-        next_step="run `pulumi up` again, which continues",
+        next_step="revert the edit, and run `pulumi up`" if rollback else "run `pulumi up` again, which continues",
         passing=PASSING_ERRORS,
     )
 
 
 def roll_back(ctx: Context, managers: Managers, service: str) -> None:
     """Let Swarm return a service to its version before the last deployment, and wait for that."""
-    # Swarm forgets the previous spec when a rollback begins.
-    update_service(ctx, managers, service, lambda entry: entry.get("PreviousSpec") and entry["Spec"], rollback=True)
+
+    def unless_begun(entry: Entry) -> Entry | None:
+        """Swarm forgets the previous spec when a rollback begins."""
+        return entry["Spec"] if entry.get("PreviousSpec") else None
+
+    update_service(ctx, managers, service, unless_begun, rollback=True)
     await_rollbacks(ctx, managers, [service])
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence, Set
 from dataclasses import replace
 
 from metalswarm.compose.deployment import Deployment
@@ -18,14 +18,13 @@ from metalswarm.deployment.restore import container_of
 from metalswarm.errors import ClusterError
 from metalswarm.swarm.health.state import Health
 from metalswarm.swarm.health.tasks import TaskHealth
+from metalswarm.swarm.managers import Managers
 from metalswarm.swarm.redundancy.count import MAY_WORK, Redundancy
-from metalswarm.swarm.redundancy.guard import changing_hosts, restart_unlisted
-from metalswarm.swarm.redundancy.observe import count_replicas, with_minimum
+from metalswarm.swarm.redundancy.guard import await_replicas, changing_hosts, restart_unlisted
+from metalswarm.swarm.redundancy.observe import count_replicas
 from metalswarm.swarm.supervision.arrivals import arriving_hosts
-from metalswarm.swarm.supervision.services import Managers
 from metalswarm.swarm.tasks.listing import read_candidates, task_of
-from metalswarm.swarm.tasks.placement import NodeCandidate, fits
-from metalswarm.wait import Pending, wait_until
+from metalswarm.swarm.tasks.placement import NodeCandidate, Service, fits
 
 
 def recreated_with_minimum(plan: StackPlan) -> Iterator[Refusal]:
@@ -50,20 +49,17 @@ class ReleaseGuard:
         """Wait while the missing replicas are on their way."""
         health = TaskHealth(self._ctx)
 
-        def probe() -> bool | Pending:
-            if not self._minimums:
-                return True
+        def awaited() -> str:
             # Read first, because a host that arrives in between would be in neither answer.
             with self._managers() as api:
                 coming = {*changing_hosts(self._ctx), *arriving_hosts(self._ctx, self._cluster, api)}
             if short := self._without_spare():
                 with self._managers() as api:
                     restart_unlisted(health, api, short)
-            is_worthwhile = short and all(count.is_catching_up(coming) for count in short)
-            return Pending(_describe(short), last=False) if is_worthwhile else True
+            return _describe(short) if all(count.is_catching_up(coming) for count in short) else ""
 
-        deadline = self._ctx.run.deadline(self._ctx.fleet.deadlines.move)
-        wait_until("its services have a replica to spare", probe, deadline=deadline)
+        if self._minimums:
+            await_replicas(self._ctx, "its services have a replica to spare", awaited)
 
     def check(self) -> None:
         """Raise an error if the release may stop a replica that is needed."""
@@ -84,8 +80,7 @@ class ReleaseGuard:
             tasks = api.service_tasks([*map(id_of, entries.values())])
             nodes = read_candidates(api)
         # Only the label in the file counts, so that one edit can lower it and release the service.
-        labelled = (with_minimum(entry, self._minimums[name]) for name, entry in entries.items())
-        counts = count_replicas(self._ctx, labelled, [*map(task_of, tasks)], nodes)
+        counts = count_replicas(self._ctx, self._minimums, entries.values(), [*map(task_of, tasks)], nodes)
         return [count for count in counts if self._falls_short(count, entries[count.service.name], tasks, nodes)]
 
     def _falls_short(
@@ -97,12 +92,9 @@ class ReleaseGuard:
         working = count.hosts(*MAY_WORK)
         staying = working & {node.host for node in nodes if fits(wanted, node)}
         healthy = staying & count.hosts(Health.HEALTHY)
-        kept = len(healthy)
-        if (replicas := int(deploy.get("replicas") or 0)) < (count.service.replicas or 0):
-            # Swarm may keep any task that it calls running, and remove a healthy one instead.
-            running = (task for task in _current(entry, tasks) if task["Status"]["State"] == "running")
-            useless = {hosts.get(task["NodeID"], "") for task in running} - healthy
-            kept = min(kept, replicas - len(useless))
+        running = (task for task in _current(entry, tasks) if task["Status"]["State"] == "running")
+        called_running = {hosts.get(task["NodeID"], "") for task in running}
+        kept = _kept_after_scaling(count.service, int(deploy.get("replicas") or 0), healthy, called_running)
         restarts = bool(staying & self._replaced(entry, tasks, hosts))
         stops_a_replica = restarts or staying != working or kept < len(healthy)
         return stops_a_replica and kept - int(restarts) < count.minimum
@@ -122,6 +114,17 @@ class ReleaseGuard:
             return wanted if name in scope.restarts else specs[:1]
         # A change by hand keeps the version label, so the label says nothing if both have it.
         return wanted if len(wanted) == 1 else []
+
+
+def _kept_after_scaling(service: Service, replicas: int, healthy: Set[str], called_running: Set[str]) -> int:
+    """Return how many healthy replicas are certain to stay. Swarm may keep any task that it calls running.
+
+    :param replicas: the new number.
+    :param healthy, called_running: hosts.
+    """
+    if replicas >= (service.replicas or 0):
+        return len(healthy)
+    return min(len(healthy), replicas - len(called_running - healthy))
 
 
 def _current(entry: Entry, tasks: Sequence[Entry]) -> list[Entry]:

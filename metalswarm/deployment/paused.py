@@ -17,8 +17,9 @@ from metalswarm.deployment.images import IMAGE_LABEL, has_hand_image
 from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of, with_labels
 from metalswarm.docker.api import PASSING_ERRORS
 from metalswarm.errors import ClusterError
-from metalswarm.swarm.supervision.services import Managers, diagnose, group_tasks
-from metalswarm.swarm.tasks.listing import read_candidates
+from metalswarm.swarm.managers import Managers
+from metalswarm.swarm.supervision.services import diagnose
+from metalswarm.swarm.tasks.listing import group_tasks, read_candidates
 from metalswarm.swarm.tasks.service_state import Phase, ServiceState, examine_service, spared_tasks
 from metalswarm.wait import Pending, wait_until
 

@@ -10,8 +10,8 @@ from metalswarm.context import Context
 from metalswarm.deployment.objects import Entry, name_of, ports_of
 from metalswarm.docker.image import full_name
 from metalswarm.swarm.image_supply.prefetch import ImageMissing, images_before_update
+from metalswarm.swarm.managers import Managers
 from metalswarm.swarm.supervision.advice import advise, needs_login, read_swarm
-from metalswarm.swarm.supervision.services import Managers
 from metalswarm.swarm.tasks.listing import service_of
 
 __all__ = ["heirs_of_ports", "images_before_deployment", "interrupted"]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from enum import Enum
 
 from metalswarm.advice import Problem
 from metalswarm.compose.deployment import Deployment
@@ -19,7 +20,12 @@ from metalswarm.swarm.spec import NAMESPACE
 from metalswarm.swarm.supervision.services import Company
 from metalswarm.swarm.tasks.service_state import ServiceState
 
-__all__ = ["Release", "plan_releases", "published_by"]
+
+class Progress(Enum):
+    STOPPED = "its version has failed in an earlier update, so this update leaves it alone"
+    PLANNED = "it has changed nothing"
+    PREPARED = "it has taken the steps before its first change"
+    COMPLETE = "it has taken all steps"
 
 
 @dataclass(eq=False)
@@ -34,9 +40,7 @@ class Release:
     :ivar unreachable: services that the gate has refused.
     :ivar error: has ended its steps early.
     :ivar company: what its wait for services shares with the other stacks.
-    :ivar is_prepared, is_complete: it has taken the steps before its first change, and all steps.
-    :ivar is_stopped: its version has failed in an earlier update, so this update leaves it alone.
-    :ivar is_over: it takes no further step.
+    :ivar is_over: it takes no further step, whatever its progress.
     """
 
     stack: Deployment
@@ -49,9 +53,7 @@ class Release:
     unreachable: dict[str, Problem] = field(default_factory=dict)
     error: MetalError | None = None
     company: Company | None = None
-    is_prepared: bool = False
-    is_complete: bool = False
-    is_stopped: bool = False
+    progress: Progress = Progress.PLANNED
     is_over: bool = False
 
     @property
@@ -69,6 +71,14 @@ class Release:
         return frozenset(name for stage in self.stages for name in stage.services)
 
     @property
+    def is_stopped(self) -> bool:
+        return self.progress is Progress.STOPPED
+
+    @property
+    def is_unprepared(self) -> bool:
+        return bool(self.stages) and self.progress is Progress.PLANNED
+
+    @property
     def untouched(self) -> set[str]:
         return set() if self.is_stopped else self.services.keys() - self.deployed - self.waiting
 
@@ -82,7 +92,7 @@ class Release:
 
     @property
     def has_succeeded(self) -> bool:
-        return self.is_complete and not self.has_failed
+        return self.progress is Progress.COMPLETE and not self.has_failed
 
     @property
     def reason(self) -> str:
@@ -138,8 +148,11 @@ def plan_releases(
     sources = {source.name: source for source in prepared.sources}
     existing = {name_of(entry) for entry in services}
     lost = scope.recorded.keys() - existing if scope.may_be_empty else ()
-    releases = [Release(stack, [], is_stopped=stack.name in scope.stopped) for stack in plan.stacks]
-    for release in (release for release in releases if not release.is_stopped):
+    releases = [Release(stack, []) for stack in plan.stacks]
+    for release in releases:
+        if release.name in scope.stopped:
+            release.progress = Progress.STOPPED
+            continue
         is_named = release.name in scope.stacks
         chosen = set(release.services)
         if not is_named:

@@ -5,7 +5,8 @@ from __future__ import annotations
 from metalswarm.context import Context
 from metalswarm.deployment.manager import roll_back, update_service
 from metalswarm.deployment.objects import Entry, id_of, name_of
-from metalswarm.swarm.supervision.services import Managers, await_services
+from metalswarm.swarm.managers import Managers
+from metalswarm.swarm.supervision.services import await_services
 
 
 def restore_service(ctx: Context, cluster: str, managers: Managers, old: Entry, new: Entry) -> bool:

@@ -24,16 +24,17 @@ from metalswarm.deployment.paused import await_recovery, find_paused, has_versio
 from metalswarm.deployment.plan import StackPlan, external_objects
 from metalswarm.deployment.prefetch import images_before_deployment
 from metalswarm.deployment.record import Scope
-from metalswarm.deployment.release import Release
+from metalswarm.deployment.release import Progress, Release
 from metalswarm.deployment.threads import side_by_side
 from metalswarm.deployment.turn import Turn
 from metalswarm.deployment.verify import REMOVED, await_rollbacks, await_running_job, failed_updates, wrong_versions
 from metalswarm.errors import ClusterError, MetalError
 from metalswarm.locks import timeout
 from metalswarm.swarm.health.tasks import TaskHealth
+from metalswarm.swarm.managers import Managers, any_manager
 from metalswarm.swarm.record import open_record
 from metalswarm.swarm.supervision.scheduled import await_runs_of, holding_runs
-from metalswarm.swarm.supervision.services import Company, Managers, any_manager, await_services
+from metalswarm.swarm.supervision.services import Company, await_services
 from metalswarm.swarm.tasks.service_state import KNOWN_TO_FAIL, Phase, ServiceState, is_job
 from metalswarm.wait import Pending, wait_until
 
@@ -129,7 +130,7 @@ class Steps:
             for release in self.releases:
                 release.note_failures(failures)
             for release in idle:
-                release.is_complete = True
+                release.progress = Progress.COMPLETE
         except MetalError as error:
             self.errors.append(error)
         finally:
@@ -189,7 +190,7 @@ class _StackSteps:
                     self._run_stage()
                 self._verify()
                 self._confirm()
-            release.is_complete = True
+            release.progress = Progress.COMPLETE
         except MetalError as error:
             release.error = error
             release.note_failures(self._company.given_up)
@@ -214,7 +215,7 @@ class _StackSteps:
                 await_running_job(ctx, self._managers, entry)
         if release.name in steps.preparations:
             steps.preparations[release.name](ctx, self._cluster)
-        release.is_prepared = True
+        release.progress = Progress.PREPARED
 
     def _make_way(self) -> None:
         """Remove the services, networks and ports that go, when all stacks that this concerns are ready."""
@@ -223,12 +224,12 @@ class _StackSteps:
 
         def unready() -> str:
             for other in clearing.releases:
-                if other.is_stopped or (other.stages and not other.is_prepared and other.is_over):
+                if other.is_stopped or (other.is_unprepared and other.is_over):
                     raise ClusterError(
                         f"stack {self._release.name} was not deployed, because stack {other.name} is not released, "
                         "and a port, network or service passes between them"
                     )
-            others = [other.name for other in clearing.releases if other.stages and not other.is_prepared]
+            others = [other.name for other in clearing.releases if other.is_unprepared]
             return f"stack {others[0]} (a port, network or service changes hands)" if others else ""
 
         def clear(bound: Bound) -> None:

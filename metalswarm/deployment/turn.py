@@ -12,7 +12,7 @@ from metalswarm.context import Context
 from metalswarm.deployment.changed import Bound
 from metalswarm.errors import ClusterError, MetalError, PlanRefused
 from metalswarm.locks import timeout
-from metalswarm.swarm.supervision.services import any_manager
+from metalswarm.swarm.managers import any_manager
 from metalswarm.swarm.tasks.listing import read_candidates
 from metalswarm.wait import Pending, wait_until
 

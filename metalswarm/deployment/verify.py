@@ -14,12 +14,12 @@ from metalswarm.deployment.images import image_of, is_image
 from metalswarm.deployment.objects import Entry, id_of, name_of, update_status
 from metalswarm.docker.api import PASSING_ERRORS, DockerApi
 from metalswarm.errors import Late
+from metalswarm.swarm.managers import Managers
 from metalswarm.swarm.supervision.durations import (
     own_update_seconds,
 )
-from metalswarm.swarm.supervision.services import Managers, group_tasks
 from metalswarm.swarm.supervision.steady import read_clock
-from metalswarm.swarm.tasks.listing import read_candidates
+from metalswarm.swarm.tasks.listing import group_tasks, read_candidates
 from metalswarm.swarm.tasks.service_state import STOPPED, Phase, ServiceState, examine_service
 from metalswarm.wait import Pending, wait_until
 

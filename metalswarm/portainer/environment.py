@@ -17,9 +17,8 @@ from metalswarm.errors import HostError
 from metalswarm.portainer.health import observe_console, server_in_service, serving_nodes
 from metalswarm.portainer.registration import register, restart_agents
 from metalswarm.settings.spec import ClusterSpec
-from metalswarm.swarm.managers import open_manager
+from metalswarm.swarm.managers import any_manager, open_manager
 from metalswarm.swarm.state import observe_view
-from metalswarm.swarm.supervision.services import any_manager
 from metalswarm.wait import Pending, wait_until
 
 # Time for an agent that has just started to join the others.

@@ -12,7 +12,7 @@ from metalswarm.host.connection import connect
 from metalswarm.portainer.api import Environment, PortainerApi, PortainerRefused, PortainerSilent, open_api
 from metalswarm.portainer.console import console_url
 from metalswarm.settings.spec import ClusterSpec, PortainerSpec
-from metalswarm.swarm.supervision.services import any_manager
+from metalswarm.swarm.managers import any_manager
 from metalswarm.swarm.tasks.forced_update import replace_tasks
 from metalswarm.wait import Deadline, Pending, wait_until
 

@@ -11,7 +11,7 @@ from metalswarm.host.connection import connect
 from metalswarm.portainer.api import open_api
 from metalswarm.settings.spec import HOST_LABEL
 from metalswarm.ssh.session import Ssh
-from metalswarm.swarm.supervision.services import any_manager
+from metalswarm.swarm.managers import any_manager
 from metalswarm.swarm.tasks.listing import read_candidates, task_of
 from metalswarm.swarm.tasks.placement import NodeCandidate, Task
 from metalswarm.volumes.stock.copies import off_limits

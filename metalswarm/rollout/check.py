@@ -10,8 +10,7 @@ from metalswarm.docker.probe import start_container
 from metalswarm.errors import ClusterError
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.health.tasks import TaskHealth
-from metalswarm.swarm.supervision.services import group_tasks
-from metalswarm.swarm.tasks.listing import read_candidates, service_of
+from metalswarm.swarm.tasks.listing import group_tasks, read_candidates, service_of
 from metalswarm.swarm.tasks.placement import MONITOR_SECONDS, fits
 from metalswarm.swarm.tasks.returning import Missing, find_missing
 from metalswarm.swarm.tasks.service_state import Phase, examine_service, is_job

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
-from contextlib import ExitStack, contextmanager
+from collections.abc import Callable, Collection, Iterator
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import replace
 
 from metalswarm.advice import quorum_lost
@@ -19,10 +19,10 @@ from metalswarm.swarm.addresses import observe_move
 from metalswarm.swarm.plan import LocalState, Role
 from metalswarm.swarm.spec import SILENT, NodeSpec, NodeStatus
 from metalswarm.swarm.state import Local, View, observe_local, observe_view
-from metalswarm.wait import LOOK_SECONDS
+from metalswarm.wait import LOOK_SECONDS, Pending, wait_until
 
-__all__ = ["ReachableManagers", "observe_node", "open_manager"]
-
+Managers = Callable[[], AbstractContextManager[DockerApi]]
+"""Opens the API of a manager that answers."""
 
 # A healthy manager answers at once. One that did not is skipped for _SILENT_SECONDS. One that refused within
 # _QUICK_SECONDS costs no time, so it is asked again.
@@ -274,3 +274,28 @@ def observe_node(ctx: Context, spec: NodeSpec) -> NodeStatus:
         moved=moved,
         differences=view.settings.differences(spec.swarm) if view.settings else (),
     )
+
+
+def any_manager(ctx: Context, cluster: str) -> Managers:
+    """Return a function that opens a manager. Managers may restart in this run, so it waits for one.
+
+    :raises ClusterError: none answers within the deadline `swarm`.
+    """
+    managers = ReachableManagers(ctx, cluster)
+
+    @contextmanager
+    def opened() -> Iterator[DockerApi]:
+        with ExitStack() as stack:
+
+            def probe() -> DockerApi | Pending:
+                found = stack.enter_context(managers.open(None))
+                return found[0] if found else Pending(managers.seen)
+
+            yield wait_until(
+                f"a manager of {cluster} answers",
+                probe,
+                deadline=ctx.run.deadline(ctx.fleet.deadlines.swarm),
+                next_step=managers.next_step,
+            )
+
+    return opened

@@ -19,6 +19,7 @@ from metalswarm.compose.services.volumes import BY_HAND, is_pin
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import Cancelled, HostError, MetalError
+from metalswarm.host.connection import connect_quietly
 from metalswarm.settings.sections.requirements import spell_size
 from metalswarm.swarm.supervision.scheduled import await_runs_of
 from metalswarm.swarm.tasks.listing import read_tasks, service_of
@@ -30,7 +31,7 @@ from metalswarm.volumes.records.record import Record
 from metalswarm.volumes.spec import Binding, Group
 from metalswarm.volumes.stock.census import take_census
 from metalswarm.volumes.stock.census_spec import DATA, Census, Copy, Kind, Marker
-from metalswarm.volumes.stock.copies import Volume, connect, off_limits
+from metalswarm.volumes.stock.copies import Volume, off_limits
 from metalswarm.volumes.stock.transfer import Paths, Transfer, end_transfer
 from metalswarm.wait import Pending, wait_until
 
@@ -149,7 +150,7 @@ def clean_up(record: Record, *, discard: bool) -> None:
 
 
 def _open(ctx: Context, originals: Sequence[Volume], target: str) -> Transfer:
-    ends = originals[0].ssh, connect(ctx, target)
+    ends = originals[0].ssh, connect_quietly(ctx, target)
     for ssh in ends:
         end_transfer(ssh)
     paths = {}
@@ -295,7 +296,7 @@ def _end_transfer(ctx: Context, host: str) -> bool:
     if off_limits(ctx, host):
         return False
     try:
-        end_transfer(connect(ctx, host))
+        end_transfer(connect_quietly(ctx, host))
     except HostError as error:
         ctx.run.progress(f"{host}: cannot finish the move of a volume here ({error.brief})")
         return False

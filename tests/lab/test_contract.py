@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 
 from metalswarm.context import Context
+from metalswarm.host.connection import connect_quietly
 from metalswarm.settings.load import load_fleet
 from metalswarm.settings.secrets.credentials import Credentials
-from metalswarm.volumes.stock.copies import connect
 from metalswarm.wait import Run
 from tests.lab.database import database_stack
 
@@ -29,18 +29,18 @@ class LabCluster(Cluster):
 
     def stack_deploy(self, document: dict[str, Any]) -> None:
         command = ["docker", "stack", "deploy", "--resolve-image", "never", "--compose-file", "-", self.name]
-        connect(self.ctx, "n1").run(command, stdin=json.dumps(document))
+        connect_quietly(self.ctx, "n1").run(command, stdin=json.dumps(document))
 
     def write(self, host: str, directory: str = "_data") -> None:
-        connect(self.ctx, host).script('head -c 64K /dev/urandom >"$(mktemp -p "$1")"', self._path(directory))
+        connect_quietly(self.ctx, host).script('head -c 64K /dev/urandom >"$(mktemp -p "$1")"', self._path(directory))
 
     def rows(self, host: str, directory: str = "_data") -> set[Any]:
         script = 'cd "$1"; find . -type f -exec cksum {} +'
-        return {*connect(self.ctx, host).script(script, self._path(directory)).stdout.splitlines()}
+        return {*connect_quietly(self.ctx, host).script(script, self._path(directory)).stdout.splitlines()}
 
     @contextmanager
     def stopped_engine(self, host: str) -> Iterator[None]:
-        ssh, units = connect(self.ctx, host), ("docker.socket", "docker.service")
+        ssh, units = connect_quietly(self.ctx, host), ("docker.socket", "docker.service")
         ssh.run(["systemctl", "stop", *units], timeout=120)
         try:
             yield

@@ -21,7 +21,11 @@ from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.root, pytest.mark.lab]
 
-COVERS = ("metalswarm/swarm/membership/drain.py", "metalswarm/swarm/membership/leave.py")
+COVERS = (
+    "metalswarm/swarm/membership/drain.py",
+    "metalswarm/swarm/membership/leave.py",
+    "metalswarm/swarm/membership/needed.py",
+)
 
 BOSS, FIRST, SECOND = HOSTS = ("n1", "n2", "n3")
 SLEEP = ["--", "probe:1", "/bin/busybox", "sleep", "3600"]

@@ -29,6 +29,7 @@ COVERS = (
     "metalswarm/compose",
     "metalswarm/deployment/deploy.py",
     "metalswarm/deployment/command.py",
+    "metalswarm/swarm/supervision/removal.py",
     "metalswarm/swarm/supervision/services.py",
     "components/internal/workloads.py",
     "providers/docker_stacks.py",

@@ -17,8 +17,9 @@ import pytest
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineRefused
 from metalswarm.errors import HostError
+from metalswarm.host.connection import connect_quietly
 from metalswarm.volumes.stock.census_spec import DATA, Kind, Marker, Stock
-from metalswarm.volumes.stock.copies import Volume, connect, read_stock
+from metalswarm.volumes.stock.copies import Volume, read_stock
 from metalswarm.volumes.stock.transfer import Paths, Transfer, end_transfer
 from metalswarm.wait import Pending, wait_until
 from tests.lab.stack import IMAGE
@@ -59,7 +60,7 @@ class Cluster(ABC):
         self.stack_deploy({"version": "3.8", "services": services, "volumes": {"data": {}}})
 
     def api(self, host: str = "n1") -> DockerApi:
-        return DockerApi(connect(self.ctx, host))
+        return DockerApi(connect_quietly(self.ctx, host))
 
     def get(self, path: str) -> Any:
         with self.api() as api:

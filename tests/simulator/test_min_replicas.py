@@ -24,6 +24,15 @@ def user(start):
     return user
 
 
+def with_replicas(start, replicas, steps="up"):
+    """Run the database with a number of replicas, instead of one on each worker."""
+    user = start("small")
+    user.play("remove-stack a; replicated")
+    user.pg["deploy"] |= {"mode": "replicated", "replicas": replicas, "placement": {"max_replicas_per_node": 1}}
+    user.succeeds(steps)
+    return user
+
+
 def images(user):
     return {host.name: one.template["ContainerSpec"]["Image"] for host, one in user.world.containers(SERVICE)}
 
@@ -178,10 +187,7 @@ def test_an_update_that_adds_a_host_waits_for_its_replica(user):
 
 @pytest.mark.parametrize("fault", ["stall n3; stall n4; elect", "stall n4; elect; pg-version"])
 def test_fewer_replicas_leave_the_minimum_if_swarm_calls_a_broken_one_running(start, fault):
-    user = start("small")
-    user.play("remove-stack a; replicated")
-    user.pg["deploy"] |= {"mode": "replicated", "replicas": 4, "placement": {"max_replicas_per_node": 1}}
-    user.succeeds("up")
+    user = with_replicas(start, 4)
     user.pg["deploy"]["replicas"] = 3
     assert "data_pg must leave 2 healthy replicas" in preview(user, "workstation")
     assert "repair the replica of data_pg" in user.fails(f"{fault}; up")
@@ -189,10 +195,7 @@ def test_fewer_replicas_leave_the_minimum_if_swarm_calls_a_broken_one_running(st
 
 
 def test_fewer_replicas_and_new_constraints_do_not_each_stop_other_replicas(start):
-    user = start("small")
-    user.play("remove-stack a; replicated")
-    user.pg["deploy"] |= {"mode": "replicated", "replicas": 4, "placement": {"max_replicas_per_node": 1}}
-    user.succeeds("minimum 2; up")
+    user = with_replicas(start, 4, "minimum 2; up")
     user.pg["deploy"]["replicas"] = 3
     user.pg["deploy"]["placement"]["constraints"] = ["node.hostname != n4"]
     assert "in several updates" in user.fails("pg-version; up")
@@ -341,10 +344,7 @@ def test_a_release_lets_a_host_get_the_label_that_it_waits_for(user):
 
 @pytest.mark.parametrize("edit", ["reboot web", "remove {host}"])
 def test_a_replica_that_moves_has_time_to_copy_its_data(start, edit, monkeypatch):
-    user = start("small")
-    user.play("remove-stack a; replicated")
-    user.pg["deploy"] |= {"mode": "replicated", "replicas": 3, "placement": {"max_replicas_per_node": 1}}
-    user.succeeds("up")
+    user = with_replicas(start, 3)
     if edit.startswith("remove"):  # also longer than the other steps of a removal may take
         monkeypatch.setattr("tests.simulator.swarm.CLONE_SECONDS", 5000.0)
     user.succeeds(f"{edit.format(host=max(healthy_hosts(user.world)))}; up")
@@ -352,10 +352,7 @@ def test_a_replica_that_moves_has_time_to_copy_its_data(start, edit, monkeypatch
 
 
 def test_a_replica_that_moves_beside_a_bound_service_has_time_to_copy_its_data(start, monkeypatch):
-    user = start("small")
-    user.play("remove-stack a; replicated")
-    user.pg["deploy"] |= {"mode": "replicated", "replicas": 3, "placement": {"max_replicas_per_node": 1}}
-    user.succeeds("up")
+    user = with_replicas(start, 3)
     # Simulated services have no networks, from which this would follow.
     dependents = {user.world.swarm.service(SERVICE)["ID"]}
     monkeypatch.setattr("metalswarm.rollout.drain.dependents_of", lambda *_: dependents)

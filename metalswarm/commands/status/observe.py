@@ -58,11 +58,11 @@ from metalswarm.stackengine.ring import read_nodes
 from metalswarm.swarm.health.tasks import as_starting, describe_unlisted, find_ailing
 from metalswarm.swarm.managers import open_manager
 from metalswarm.swarm.plan import LocalState
-from metalswarm.swarm.redundancy.observe import count_replicas
+from metalswarm.swarm.redundancy.observe import count_replicas, minimum_of
 from metalswarm.swarm.state import Node, SwarmState, View
 from metalswarm.swarm.supervision.advice import SwarmServices, read_swarm
-from metalswarm.swarm.supervision.services import group_tasks
 from metalswarm.swarm.supervision.steady import read_clock
+from metalswarm.swarm.tasks.listing import group_tasks
 from metalswarm.swarm.tasks.task_errors import TaskErrors
 from metalswarm.volumes.inspecting.status import VolumeState, VolumeStatus, observe_volumes
 
@@ -322,7 +322,8 @@ def _read_services(
     seen = read_swarm(api, fleet, cluster.id)
     tasks = TaskErrors(ctx).explain(group_tasks(api, [str(entry["ID"]) for entry in seen.entries]), seen.nodes)
     every = [task for own in tasks.values() for task in own]
-    counts = count_replicas(ctx, seen.entries, every, seen.nodes)
+    minimums = {str(entry["Spec"]["Name"]): minimum_of(entry) for entry in seen.entries}
+    counts = count_replicas(ctx, minimums, seen.entries, every, seen.nodes)
     ailing = find_ailing(ctx, api, every)  # skips the tasks that the count has seen working
     return replace(
         seen,

@@ -55,18 +55,27 @@ def find_notes(source: Source, normal: Mapping[str, Any]) -> Iterator[str]:
             if entry.get("external") and name not in source.secrets:
                 known = entry.get("name", name)
                 yield f"{source.name}: {kind.removesuffix('s')} {known} is external, so it must exist in the swarm"
-    notes = (*_unset_variables(normal), *_data_notes(source.name, normal), *_scattered_volumes(source.name, normal))
+    notes = (
+        *_unset_variables(source, normal),
+        *_data_notes(source.name, normal),
+        *_scattered_volumes(source.name, normal),
+    )
     yield from (f"{source.name}: {note}" for note in notes)
     for name, address, port in _local_ports(source):
         yield f"{source.name}: port {port} of {name} is open on all addresses of each host, not only on {address}"
 
 
-def _unset_variables(normal: Mapping[str, Any]) -> Iterator[str]:
+def _unset_variables(source: Source, normal: Mapping[str, Any]) -> Iterator[str]:
+    def is_filled_in(service: str, variable: str) -> bool:
+        if source.consul and source.consul.covers(service):
+            return variable in source.consul.variables(source.name)
+        return variable == PREFIX_VARIABLE  # `without_access` warns of it
+
     unset = [
         (name, variable)
         for name, service in entries(normal, "services")
         for variable, value in (service.get("environment") or {}).items()
-        if value is None and variable != PREFIX_VARIABLE
+        if value is None and not is_filled_in(name, variable)
     ]
     if unset:
         services, variables = (sorted(set(names)) for names in zip(*unset, strict=True))

@@ -12,8 +12,8 @@ from metalswarm.deployment.objects import Entry, labels_of, name_of
 from metalswarm.docker.api import DockerApi
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.image_supply.images import on_engines
+from metalswarm.swarm.managers import any_manager
 from metalswarm.swarm.record import open_record
-from metalswarm.swarm.supervision.services import any_manager
 from metalswarm.swarm.tasks.listing import read_candidates, service_of
 from metalswarm.swarm.tasks.placement import NodeCandidate
 

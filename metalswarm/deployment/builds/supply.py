@@ -26,9 +26,9 @@ from metalswarm.host.connection import connect
 from metalswarm.locks import cluster_lock
 from metalswarm.masking import masked_output
 from metalswarm.swarm.image_supply.images import on_engines
+from metalswarm.swarm.managers import any_manager
 from metalswarm.swarm.record import open_record
 from metalswarm.swarm.supervision.advice import pull_advice
-from metalswarm.swarm.supervision.services import any_manager
 from metalswarm.wait import Pending, wait_until
 
 _OTHER_PLATFORM = ("no matching manifest", "no match for platform", "the specified platform")

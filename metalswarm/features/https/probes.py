@@ -13,7 +13,7 @@ from metalswarm.features.https.managers import usable_managers
 from metalswarm.features.https.program.routes import PROXY_SERVICE, is_serving, proxy_address
 from metalswarm.host.connection import connect
 from metalswarm.host.script import HostScript
-from metalswarm.swarm.supervision.services import any_manager
+from metalswarm.swarm.managers import any_manager
 
 _CONNECT = HostScript.load(__package__, "connect.sh")
 _LISTENERS = HostScript.load(__package__, "listeners.sh")

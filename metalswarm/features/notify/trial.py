@@ -11,11 +11,12 @@ from metalswarm.context import Context
 from metalswarm.errors import HostError, MetalError
 from metalswarm.features.notify.spec import NotifySpec, read_urls
 from metalswarm.features.notify.tick import SETTINGS
+from metalswarm.host.connection import connect_quietly
 from metalswarm.host.packages import PROXY
 from metalswarm.host.script import HostScript
 from metalswarm.settings.secrets.credentials import correction
 from metalswarm.ssh.session import Ssh
-from metalswarm.volumes.stock.copies import connect, off_limits
+from metalswarm.volumes.stock.copies import off_limits
 
 ACCEPTED = "/var/lib/metalswarm-notify/accepted"
 """Has the digest of the last URL that has accepted a test message from this host."""
@@ -66,6 +67,6 @@ def _is_on_another_manager(ctx: Context, host: str, url: str) -> bool:
     for other in managers:
         if other != host and not off_limits(ctx, other) and ctx.saved_host_key(other):
             with suppress(HostError):  # a silent manager proves nothing
-                if _has_url(connect(ctx, other), url):
+                if _has_url(connect_quietly(ctx, other), url):
                     return True
     return False

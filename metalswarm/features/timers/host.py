@@ -12,11 +12,12 @@ from metalswarm.features.contract import OnHost, Spec
 from metalswarm.features.demotion import postpone_until_demotion
 from metalswarm.features.timers.files import TimerProgram
 from metalswarm.features.timers.plan import TimerState
+from metalswarm.host.connection import connect_quietly
 from metalswarm.host.package_managers import packages_of
 from metalswarm.host.service import UNIT_FOLDER, ensure_active, ensure_units, observe_unit, observe_units, remove_unit
 from metalswarm.parallel import in_parallel
 from metalswarm.ssh.session import File, Ssh
-from metalswarm.volumes.stock.copies import connect, off_limits
+from metalswarm.volumes.stock.copies import off_limits
 from metalswarm.wait import Deadline
 
 
@@ -93,7 +94,7 @@ def check_timers(
 
     def ask(host: str) -> Problem | None:
         try:
-            ssh = connect(ctx, host)
+            ssh = connect_quietly(ctx, host)
             return check(ssh) or _crash(ssh, program)
         except HostError as error:
             what = f"{host}: {program.unit} was not checked: {error.brief}"

@@ -5,61 +5,37 @@ from __future__ import annotations
 import shlex
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import replace
 from typing import Any
 
 from metalswarm.advice import on_host, restart_docker
 from metalswarm.consul.register import SERF_CHECK
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
-from metalswarm.errors import ClusterError, PlanRefused
+from metalswarm.errors import ClusterError
 from metalswarm.locks import cluster_lock
 from metalswarm.settings.spec import OnStuck
 from metalswarm.swarm.health.state import task_in
 from metalswarm.swarm.health.tasks import TaskHealth
-from metalswarm.swarm.managers import ReachableManagers
+from metalswarm.swarm.membership.needed import refuse_needed, returns
 from metalswarm.swarm.membership.nodes import change
-from metalswarm.swarm.redundancy.guard import ReplicaGuard
+from metalswarm.swarm.redundancy.guard import ReplicaGuard, await_replicas
 from metalswarm.swarm.redundancy.observe import read_redundancy
-from metalswarm.swarm.spec import DRAINED_LABEL, HOST_LABEL, NodeSpec, SwarmRecord
+from metalswarm.swarm.spec import DRAINED_LABEL, NodeSpec, SwarmRecord
 from metalswarm.swarm.state import node_of, observe_view, read_node
 from metalswarm.swarm.supervision.advice import advise, read_swarm
 from metalswarm.swarm.supervision.steady import read_replicas
 from metalswarm.swarm.tasks.forced_update import replace_tasks
 from metalswarm.swarm.tasks.listing import read_candidates, read_services, read_tasks, task_of
 from metalswarm.swarm.tasks.placement import (
-    Service,
     Stuck,
     cause_of,
     is_forced,
     left_on,
     not_elsewhere,
-    only_here,
     stuck_policy,
 )
 from metalswarm.swarm.tasks.replicas import Replicas
 from metalswarm.wait import Deadline, Pending, wait_until
-
-__all__ = [
-    "NEEDED",
-    "WorkLeft",
-    "await_empty",
-    "await_failed",
-    "await_moved_replicas",
-    "await_parting",
-    "await_whole",
-    "drain",
-    "drain_replaced",
-    "needed_services",
-    "read_replicas",
-    "refuse_needed",
-    "refuse_needed_host",
-    "returns",
-    "services_whole_on",
-    "take_work",
-    "undrain",
-]
-
 
 _SHOWN = 10
 
@@ -157,15 +133,13 @@ def await_moved_replicas(
     """
     health = TaskHealth(ctx)
 
-    def probe() -> bool | Pending:
+    def describe() -> str:
         counts = (count for count in read_redundancy(ctx, cluster, manager) if count.service.replicas)
         awaited = {count.service.name for count in counts if count.under_way or not deadline.passed}
         tasks = _tasks(manager, node, steady, health) if awaited else []
-        moving = [task for task in tasks if task.service in awaited and not task.homeless]
-        return Pending(_shown(moving), last=False) if moving else True
+        return _shown([task for task in tasks if task.service in awaited and not task.homeless])
 
-    copying = ctx.run.deadline(ctx.fleet.deadlines.move)
-    wait_until("its replicas are healthy on other nodes", probe, deadline=copying, host=host)
+    await_replicas(ctx, "its replicas are healthy on other nodes", describe, host=host)
 
 
 def _release(manager: DockerApi, stuck: Sequence[Stuck], host: str) -> str:
@@ -202,75 +176,6 @@ def _containers(own: DockerApi | None) -> list[Stuck]:
 def _shown(stuck: Sequence[Stuck]) -> str:
     more = f" and {len(stuck) - _SHOWN} more" if len(stuck) > _SHOWN else ""
     return "; ".join(one.what for one in stuck[:_SHOWN]) + more
-
-
-# Name of this rule in `clusters.<name>.override`.
-NEEDED = "needed"
-
-
-def returns(ctx: Context, cluster: str, host: str) -> bool:
-    """Return True if the settings still have the host in this cluster. Then it leaves only for a reinstallation."""
-    wanted = ctx.fleet.hosts.get(host)
-    return wanted is not None and wanted.cluster == cluster
-
-
-Constraints = Callable[[], Mapping[str, tuple[str, ...]]]
-"""Returns the constraints that this update gives services, by name. Called only if needed, because it reads files."""
-
-
-def needed_services(
-    ctx: Context, cluster: str, host: str, manager: DockerApi, node: str, wanted: Constraints = dict
-) -> tuple[Service, ...]:
-    """Return the services that can run on no other node, if the host leaves for good.
-
-    :param node: ID of the host's node.
-    """
-    spec = ctx.fleet.clusters.get(cluster)
-    if spec is None or returns(ctx, cluster, host):
-        return ()
-    # Other hosts that were removed from the settings leave too. Nodes that were joined by hand stay.
-    leaving = [one.host for one in read_candidates(manager) if HOST_LABEL in one.labels and one.host not in spec.hosts]
-    candidates = read_candidates(manager, leaving=leaving)
-    pinned = only_here(read_services(manager), candidates, node)
-    edited = [replace(one, constraints=wanted().get(one.name, one.constraints)) for one in pinned]
-    return only_here(edited, candidates, node)
-
-
-def refuse_needed(
-    ctx: Context, cluster: str, host: str, manager: DockerApi, node: str, wanted: Constraints = dict
-) -> None:
-    """Refuse to remove a node that has :func:`needed_services`.
-
-    :raises PlanRefused: with the services and their constraints.
-    """
-    spec = ctx.fleet.clusters.get(cluster)
-    if spec and NEEDED not in spec.override and (bound := needed_services(ctx, cluster, host, manager, node, wanted)):
-        needs = [f"{one.name} ({one.replicas} replicas; {', '.join(one.constraints) or 'any node'})" for one in bound]
-        names = ", ".join(one.name for one in bound)
-        raise PlanRefused(
-            f"services of {cluster} can run on no other active node: {', '.join(needs)}",
-            host=host,
-            tried=["compared the constraints of all replicated services with the other nodes"],
-            next_step=f"correct `placement` of {names} so that another host can run it; "
-            f"or set `clusters.{spec.name}.override: [{NEEDED}]` in the stack file, which ends {names}",
-        )
-
-
-def refuse_needed_host(ctx: Context, cluster: str, host: str, wanted: Constraints = dict) -> None:
-    """Call :func:`refuse_needed` before anything on the host is stopped.
-
-    Skip the check if no manager answers or the node is not ready. The removal from the swarm handles these cases.
-    """
-    facts = ctx.fleet.facts(host)
-    if returns(ctx, cluster, host) or (facts is not None and facts.given_up):
-        return
-    with ReachableManagers(ctx, cluster, host=host).open(None) as found:
-        if found is None:
-            return
-        manager, view = found
-        for node in view.incarnations_of(host):
-            if node.ready:
-                refuse_needed(ctx, cluster, host, manager, node.id, wanted)
 
 
 def take_work(ctx: Context, spec: NodeSpec, manager: DockerApi, node: str, *, deadline: Deadline) -> None:

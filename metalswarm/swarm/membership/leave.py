@@ -29,8 +29,8 @@ from metalswarm.swarm.plan import BirthRecord, LeaveAct, LeaveState, LeaveStep, 
 from metalswarm.swarm.redundancy.guard import ReplicaGuard
 from metalswarm.swarm.spec import WITNESS_FILE, NodeSpec, SwarmRecord
 from metalswarm.swarm.state import Local, Node, View, observe_local, observe_view
+from metalswarm.swarm.supervision.removal import end_all
 from metalswarm.swarm.supervision.scheduled import await_runs_on
-from metalswarm.swarm.supervision.services import end_all
 from metalswarm.swarm.tasks.placement import is_forced
 from metalswarm.wait import Deadline, Pending, wait_until
 

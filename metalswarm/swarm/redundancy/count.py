@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from metalswarm.compose.services.min_replicas import healthy_replicas
 from metalswarm.swarm.health.state import Health
 from metalswarm.swarm.tasks.placement import NodeCandidate, Service, Task, fits, place_of
-from metalswarm.swarm.tasks.service_state import ATTEMPTS
+from metalswarm.swarm.tasks.service_state import ATTEMPTS, Phase, ServiceState
 
 # Source: swarmkit, design/task_model.md: states between the choice of a node and the first passed health check.
 _UNDER_WAY = ("assigned", "accepted", "preparing", "ready", "starting")
@@ -113,6 +113,16 @@ def replicas_by_host(
         is_hopeless = health is Health.STARTING and _keeps_failing(task, tasks)
         found.setdefault(host, []).append(Health.MISSING if is_hopeless else health)
     return {host: min(states, key=list(Health).index) for host, states in found.items()}
+
+
+def hosts_beyond_minimum(
+    state: ServiceState, minimum: int, tasks: Iterable[Task], nodes: Sequence[NodeCandidate]
+) -> list[str]:
+    """Return the hosts whose replica is still starting, if the replicas that run already keep the minimum."""
+    if state.phase is not Phase.STARTS or not 0 < minimum <= state.running:
+        return []
+    lacking = {task.node for task in tasks if task.wanted in ("ready", "running") and task.state != "running"}
+    return sorted(node.host for node in nodes if node.id in lacking)
 
 
 def _keeps_failing(task: Task, tasks: Iterable[Task]) -> bool:

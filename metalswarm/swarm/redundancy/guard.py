@@ -67,18 +67,18 @@ class ReplicaGuard:
         return f"{cures}. To stop the replica anyway, set `hosts.{self.host}.on_stuck: force` in the stack file"
 
     def await_catch_up(self) -> None:
-        """Wait while other replicas are on their way. A new one may have to copy all data first."""
+        """Wait while other replicas are on their way."""
         health, waiting = TaskHealth(self.ctx), self.ctx.shared(_WaitingHosts)
 
-        def probe() -> bool | Pending:
-            if pending := self.obstacle():
+        def awaited() -> str:
+            if self.obstacle():
                 waiting.add(self.host)
             restart_unlisted(health, self.manager, self.needed)
             is_worthwhile = all(count.is_catching_up(changing_hosts(self.ctx) - waiting) for count in self.needed)
-            return replace(pending, last=False) if pending and is_worthwhile else True
+            return self.seen if is_worthwhile else ""
 
         try:
-            wait_until(_WHAT, probe, deadline=self.ctx.run.deadline(self.ctx.fleet.deadlines.move), host=self.host)
+            await_replicas(self.ctx, _WHAT, awaited, host=self.host)
         finally:
             waiting.discard(self.host)
 
@@ -120,37 +120,49 @@ def changing_hosts(ctx: Context) -> set[str]:
     return {*slots.changing(ctx.fleet.hosts), *slots.reinstalling.copy()} - slots.failures()
 
 
+def await_replicas(ctx: Context, what: str, awaited: Callable[[], str], *, host: str | None = None) -> None:
+    """Wait up to the deadline `move`, because a new replica may have to copy all data. The caller judges the result.
+
+    :param awaited: describes the replicas that are on their way; empty if there is none.
+    """
+
+    def probe() -> bool | Pending:
+        return Pending(seen, last=False) if (seen := awaited()) else True
+
+    wait_until(what, probe, deadline=ctx.run.deadline(ctx.fleet.deadlines.move), host=host)
+
+
 def await_started(
     ctx: Context, cluster: str, manager: DockerApi, host: str, services: Collection[str] | None = None
 ) -> None:
-    """Wait while a replica of these services is starting on a host. The caller judges the result.
+    """Wait while a replica of these services is starting on a host.
 
     :param services: IDs; default: all.
     """
     appearing, health = ctx.run.deadline(_APPEAR_SECONDS), TaskHealth(ctx)
 
-    def probe() -> bool | Pending:
-        counts = [
-            one for one in read_redundancy(ctx, cluster, manager) if services is None or one.service.id in services
-        ]
+    def awaited() -> str:
+        counts = read_redundancy(ctx, cluster, manager, services)
         restart_unlisted(health, manager, counts)
         also = () if appearing.passed else (Health.MISSING,)
-        names = [count.service.name for count in counts if host in count.under_way | count.hosts(*also)]
-        return Pending(f"not yet: {', '.join(names)}", last=False) if names else True
+        return _not_yet([count for count in counts if host in count.under_way | count.hosts(*also)])
 
-    wait_until("its replicas are healthy", probe, deadline=ctx.run.deadline(ctx.fleet.deadlines.move), host=host)
+    await_replicas(ctx, "its replicas are healthy", awaited, host=host)
 
 
 def await_successors(ctx: Context, cluster: str, manager: DockerApi, host: str, services: Collection[str]) -> None:
     """Wait while replicas that the drain of a host has moved are still copying their data.
 
-    :param services: IDs.
+    :param services: IDs of the replicated services that ran on the host.
     """
 
-    def probe() -> bool | Pending:
-        moved = (count for count in read_redundancy(ctx, cluster, manager) if count.service.replicas)
-        names = [count.service.name for count in moved if count.service.id in services and count.hosts(Health.STARTING)]
-        return Pending(f"not yet: {', '.join(names)}", last=False) if names else True
+    def awaited() -> str:
+        counts = read_redundancy(ctx, cluster, manager, services)
+        return _not_yet([count for count in counts if count.hosts(Health.STARTING)])
 
-    deadline = ctx.run.deadline(ctx.fleet.deadlines.move)
-    wait_until("its replicas are healthy on other nodes", probe, deadline=deadline, host=host)
+    if services:
+        await_replicas(ctx, "its replicas are healthy on other nodes", awaited, host=host)
+
+
+def _not_yet(counts: Sequence[Redundancy]) -> str:
+    return f"not yet: {', '.join(count.service.name for count in counts)}" if counts else ""

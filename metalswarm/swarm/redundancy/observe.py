@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
-from metalswarm.compose.services.min_replicas import MIN_REPLICAS, minimum_in
+from metalswarm.compose.services.min_replicas import minimum_in
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.swarm.health.containers import read_health
@@ -22,45 +22,49 @@ def minimum_of(entry: _Entry) -> int:
     return minimum_in(entry["Spec"].get("Labels") or {})
 
 
-def with_minimum(entry: _Entry, minimum: int) -> _Entry:
-    labels = {**(entry["Spec"].get("Labels") or {}), MIN_REPLICAS: str(minimum)}
-    return {**entry, "Spec": {**entry["Spec"], "Labels": labels}}
-
-
-def guarded_services(ctx: Context, cluster: str, entries: Iterable[_Entry]) -> list[_Entry]:
+def read_minimums(ctx: Context, cluster: str, entries: Iterable[_Entry]) -> dict[str, int]:
     """Return the services that have a minimum in the swarm or in their files, each with the higher one.
 
     An update may change a host before it has deployed the files.
     """
-    guarded = []
-    for entry in entries:
-        declared = ctx.declared_minimums(ctx, cluster).get(entry["Spec"]["Name"], 0)
-        if minimum := max(minimum_of(entry), declared):
-            guarded.append(with_minimum(entry, minimum))
-    return guarded
+    deployed = {str(entry["Spec"]["Name"]): minimum_of(entry) for entry in entries}
+    declared = ctx.declared_minimums(ctx, cluster) if deployed else {}
+    return {name: higher for name, minimum in deployed.items() if (higher := max(minimum, declared.get(name, 0)))}
 
 
-def read_redundancy(ctx: Context, cluster: str, manager: DockerApi) -> list[Redundancy]:
-    """Count the replicas of the services that have a minimum."""
-    entries = guarded_services(ctx, cluster, manager.services())
-    if not entries:
+def read_redundancy(
+    ctx: Context, cluster: str, manager: DockerApi, services: Collection[str] | None = None
+) -> list[Redundancy]:
+    """Count the replicas of the services that have a minimum.
+
+    :param services: IDs; default: all.
+    """
+    entries = [entry for entry in manager.services() if services is None or entry["ID"] in services]
+    minimums = read_minimums(ctx, cluster, entries)
+    if not minimums:
         return []
-    return count_replicas(
-        ctx, entries, read_tasks(manager, [entry["ID"] for entry in entries]), read_candidates(manager)
-    )
+    tasks = read_tasks(manager, [entry["ID"] for entry in entries if entry["Spec"]["Name"] in minimums])
+    return count_replicas(ctx, minimums, entries, tasks, read_candidates(manager))
 
 
 def count_replicas(
-    ctx: Context, entries: Iterable[_Entry], tasks: Sequence[Task], nodes: Sequence[NodeCandidate]
+    ctx: Context,
+    minimums: Mapping[str, int],
+    entries: Iterable[_Entry],
+    tasks: Sequence[Task],
+    nodes: Sequence[NodeCandidate],
 ) -> list[Redundancy]:
-    """Do the same with what a manager has answered already. Ask only the hosts of these services."""
-    services = [(service_of(entry), entry) for entry in entries if minimum_of(entry)]
+    """Do the same with what a manager has answered already. Ask only the hosts of services with a minimum.
+
+    :param minimums: by the name of the service.
+    """
+    services = [(service_of(entry), entry) for entry in entries if minimums.get(entry["Spec"]["Name"])]
     live = (pair for service, _ in services for pair in live_tasks(service, tasks, nodes).items())
     containers = read_health(ctx, {task.id: host for task, host in live if task.state == "running"}, is_strict=True)
     return [
         Redundancy(
             service,
-            minimum_of(entry),
+            minimums[service.name],
             replicas_by_host(service, tasks, nodes, containers),
             is_updating=(entry.get("UpdateStatus") or {}).get("State") in ("updating", "rollback_started"),
             can_restart=not restart_obstacle(entry),

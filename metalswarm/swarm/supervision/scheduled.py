@@ -12,10 +12,10 @@ from metalswarm.cluster.timer_records import ENDED, Entry, records_in, unix_time
 from metalswarm.context import Context
 from metalswarm.docker.api import PASSING_ERRORS, DockerApi
 from metalswarm.errors import Late, MetalError
+from metalswarm.swarm.managers import any_manager
 from metalswarm.swarm.supervision.durations import (
     job_seconds,
 )
-from metalswarm.swarm.supervision.services import any_manager
 from metalswarm.swarm.supervision.steady import read_clock
 from metalswarm.wait import Pending, wait_until
 

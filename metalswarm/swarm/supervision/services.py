@@ -1,21 +1,20 @@
-"""Waits for services: until their tasks run after a change, and until they have ended after a removal."""
+"""The wait until the tasks of services run after a change."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, ExitStack, contextmanager
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
 
-from metalswarm.advice import restart_docker
 from metalswarm.cluster.scheduled_job import time_limit_of
 from metalswarm.context import Context
 from metalswarm.docker.api import PASSING_ERRORS, DockerApi
-from metalswarm.errors import ClusterError, Late
+from metalswarm.errors import Late
 from metalswarm.locks import timeout
 from metalswarm.swarm.health.tasks import TaskHealth
-from metalswarm.swarm.managers import ReachableManagers
+from metalswarm.swarm.managers import Managers
+from metalswarm.swarm.redundancy.count import hosts_beyond_minimum
 from metalswarm.swarm.redundancy.observe import minimum_of
 from metalswarm.swarm.spec import DRAINED_LABEL
 from metalswarm.swarm.supervision.activity import HEALTH_CHECK, Activity
@@ -29,8 +28,8 @@ from metalswarm.swarm.supervision.durations import (
 )
 from metalswarm.swarm.tasks.forced_update import replace_tasks
 from metalswarm.swarm.tasks.jobs import stop_job
-from metalswarm.swarm.tasks.listing import read_candidates, read_services, service_of, task_of
-from metalswarm.swarm.tasks.placement import NodeCandidate, Task, fits, has_exited
+from metalswarm.swarm.tasks.listing import group_tasks, read_candidates, service_of
+from metalswarm.swarm.tasks.placement import ALIVE, NodeCandidate, Task, fits, has_exited
 from metalswarm.swarm.tasks.returning import is_global
 from metalswarm.swarm.tasks.service_state import (
     ATTEMPTS,
@@ -46,63 +45,13 @@ from metalswarm.swarm.tasks.service_state import (
 from metalswarm.swarm.tasks.task_errors import TaskErrors
 from metalswarm.wait import Pending, wait_until
 
-__all__ = [
-    "Company",
-    "Managers",
-    "any_manager",
-    "await_ended",
-    "await_services",
-    "diagnose",
-    "end_all",
-    "group_tasks",
-]
-
-Managers = Callable[[], AbstractContextManager[DockerApi]]
-"""Opens the API of a manager that answers."""
-
 # Seconds after which a task without a node is placed again, and after which the wait for a node ends.
 _REPLACE_SECONDS, _HOMELESS_SECONDS = 8.0, 25.0
 # Time in which Swarm begins an update.
 _NOTICE_SECONDS = 2.0
-# Source: swarmkit, design/task_model.md: states in which a task still has its container.
-_ALIVE = ("starting", "running")
 _ENDED = {"complete", "failed", "rejected", "shutdown", "orphaned"}
 # Time in which Swarm creates the next task of a job, also if it elects a leader first.
 _IDLE_SECONDS = 25.0
-
-
-def group_tasks(api: DockerApi, services: Sequence[str]) -> dict[str, list[Task]]:
-    """Read the tasks of services, by the service's ID."""
-    found: dict[str, list[Task]] = {}
-    for entry in api.service_tasks(services):
-        task = task_of(entry)
-        found.setdefault(task.service, []).append(task)
-    return found
-
-
-def any_manager(ctx: Context, cluster: str) -> Managers:
-    """Return a function that opens a manager. Managers may restart in this run, so it waits for one.
-
-    :raises ClusterError: none answers within the deadline `swarm`.
-    """
-    managers = ReachableManagers(ctx, cluster)
-
-    @contextmanager
-    def opened() -> Iterator[DockerApi]:
-        with ExitStack() as stack:
-
-            def probe() -> DockerApi | Pending:
-                found = stack.enter_context(managers.open(None))
-                return found[0] if found else Pending(managers.seen)
-
-            yield wait_until(
-                f"a manager of {cluster} answers",
-                probe,
-                deadline=ctx.run.deadline(ctx.fleet.deadlines.swarm),
-                next_step=managers.next_step,
-            )
-
-    return opened
 
 
 @dataclass
@@ -264,12 +213,8 @@ class _Watches:
     def _examine(self, watch: _Watch, entry: Mapping[str, Any], nodes: Sequence[NodeCandidate]) -> ServiceState:
         """Pass over a broken replica, which may be starting for a day, unless this update changes it or its node."""
         state = examine_service(entry, watch.tasks, nodes)
-        is_redundant = state.phase is Phase.STARTS and 0 < minimum_of(entry) <= state.running
-        if not (is_redundant and watch.name in self._health.spared):
-            return state
-        lacking = {task.node for task in watch.tasks if task.wanted in ("ready", "running") and task.state != "running"}
-        hosts = sorted(node.host for node in nodes if node.id in lacking)
-        if not (hosts and all(map(self._ctx.is_settled, hosts))):
+        hosts = hosts_beyond_minimum(state, minimum_of(entry), watch.tasks, nodes)
+        if not (hosts and watch.name in self._health.spared and all(map(self._ctx.is_settled, hosts))):
             return state
         if watch.state.phase is not Phase.RUNS:
             where = ", ".join(hosts)
@@ -317,7 +262,7 @@ class _Watches:
             watch.is_placed_again = True
             # A forced update would also restart tasks that run, and repeat those of a job.
             has_worked = is_job(entry) and watch.state.running
-            if not (has_worked or any(task.state in _ALIVE for task in watch.tasks)):
+            if not (has_worked or any(task.state in ALIVE for task in watch.tasks)):
                 replace_tasks(api, entry)
         # A node that this run has drained takes the tasks after its restart.
         service = service_of(entry)
@@ -328,7 +273,7 @@ class _Watches:
 
 
 def _is_stopping(task: Task) -> bool:
-    return task.state in _ALIVE and task.wanted in ("shutdown", "remove")
+    return task.state in ALIVE and task.wanted in ("shutdown", "remove")
 
 
 def _unless_idle(watch: _Watch, entry: Mapping[str, Any], state: ServiceState, now: float) -> ServiceState:
@@ -458,54 +403,3 @@ def diagnose(ctx: Context, cluster: str, manager: DockerApi, entry: Mapping[str,
     tasks = TaskErrors(ctx).explain(group_tasks(manager, [service]), seen.nodes, overcome=True)
     state = examine_service(entry, tasks.get(service, ()), seen.nodes)
     return state, advise(seen, str(entry["Spec"]["Name"]), state.cause)
-
-
-def await_ended(ctx: Context, managers: Managers, services: Collection[str]) -> None:
-    """Wait until the tasks of removed services have stopped, so that networks and volumes are free.
-
-    A node that is down cannot report that. It stops its tasks when it returns.
-
-    :param services: IDs.
-    :raises ClusterError: not within the deadline `drain`.
-    """
-    hosts: list[str] = []
-
-    def probe() -> bool | Pending:
-        nonlocal hosts
-        with managers() as api:
-            left = [task for task in map(task_of, api.all_tasks()) if task.service in services and task.state in _ALIVE]
-            names = {node.id: node.host for node in read_candidates(api)} if left else {}
-            down = {node["ID"] for node in api.nodes() if node["Status"]["State"] == "down"} if left else ()
-        left = [task for task in left if task.node not in down]
-        hosts = sorted({names.get(task.node, task.node) for task in left})
-        return Pending(f"{len(left)} still run on {', '.join(hosts)}") if left else True
-
-    wait_until(
-        "the tasks of removed services have stopped",
-        probe,
-        deadline=ctx.run.deadline(ctx.fleet.deadlines.drain),
-        fail=lambda late, seen: ClusterError(late, seen=seen, next_step=restart_docker(*hosts)),
-        passing=PASSING_ERRORS,
-    )
-
-
-def end_all(ctx: Context, cluster: str, managers: ReachableManagers) -> None:
-    """Remove every service of a swarm, and wait until their tasks have stopped.
-
-    :raises ClusterError: no manager answers, or not within the deadline `drain`.
-    """
-
-    @contextmanager
-    def manager() -> Iterator[DockerApi]:
-        with managers.open(None) as found:
-            if found is None:
-                raise ClusterError(f"no manager of {cluster} answers", seen=managers.seen, next_step=managers.next_step)
-            yield found[0]
-
-    with manager() as api:
-        services = read_services(api)
-        for service in services:
-            ctx.run.progress(f"{cluster}: removing service {service.name}")
-            api.service_remove(service.id)
-    if services:
-        await_ended(ctx, manager, [service.id for service in services])

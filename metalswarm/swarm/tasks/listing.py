@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from metalswarm.cluster.scheduled_job import schedule_of
@@ -12,9 +12,6 @@ from metalswarm.swarm.tasks.restarts import is_endless, max_restarts
 
 if TYPE_CHECKING:  # a preview imports this module, and must not load the client
     from metalswarm.docker.api import DockerApi
-
-__all__ = ["read_candidates", "read_services", "read_tasks", "service_of", "sortable", "task_of"]
-
 
 # Source: API reference, Service.UpdateStatus.
 _UPDATING = frozenset({"updating", "paused", "rollback_started", "rollback_paused"})
@@ -30,6 +27,15 @@ def read_candidates(api: DockerApi, *, leaving: Collection[str] = ()) -> tuple[N
 
 def read_services(api: DockerApi) -> tuple[Service, ...]:
     return tuple(service_of(entry) for entry in api.services())
+
+
+def group_tasks(api: DockerApi, services: Sequence[str]) -> dict[str, list[Task]]:
+    """Read the tasks of services, by the service's ID."""
+    found: dict[str, list[Task]] = {}
+    for entry in api.service_tasks(services):
+        task = task_of(entry)
+        found.setdefault(task.service, []).append(task)
+    return found
 
 
 def read_tasks(api: DockerApi, services: Collection[str]) -> tuple[Task, ...]:

@@ -12,6 +12,7 @@ from metalswarm.compose.syntax.constraints import ENGINE_LABELS, NODE_LABELS, Co
 from metalswarm.settings.spec import Fleet, HostFacts, HostSpec, OnStuck
 
 __all__ = [
+    "ALIVE",
     "LABEL",
     "MONITOR_SECONDS",
     "UNPLACED",
@@ -34,6 +35,9 @@ __all__ = [
 
 
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
+
+# Source: swarmkit, design/task_model.md: states in which a task still has its container.
+ALIVE = ("starting", "running")
 
 
 @dataclass(frozen=True)

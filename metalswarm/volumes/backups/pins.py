@@ -9,12 +9,13 @@ from metalswarm.advice import restart_docker
 from metalswarm.compose.services.volumes import pin_of
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
+from metalswarm.host.connection import connect_quietly
 from metalswarm.volumes.backups.repositories import BACKUP, run_job
 from metalswarm.volumes.decisions.mounts import is_system_path, is_within, pinned_directories, with_devices
 from metalswarm.volumes.records.hosts import RunNotes
 from metalswarm.volumes.records.record import Record
 from metalswarm.volumes.stock.census_spec import Copy
-from metalswarm.volumes.stock.copies import connect, read_stock
+from metalswarm.volumes.stock.copies import read_stock
 from metalswarm.wait import Pending, wait_until
 
 _SERVICE = "com.docker.swarm.service.name"
@@ -34,7 +35,7 @@ class Pin:
 
     def writers(self) -> set[str]:
         """Return the names of the services and containers that can write one of the directories now."""
-        with DockerApi(connect(self._ctx, self._host)) as api:
+        with DockerApi(connect_quietly(self._ctx, self._host)) as api:
             return {
                 (container.get("Labels") or {}).get(_SERVICE) or container["Names"][0].removeprefix("/")
                 for container in api.containers()
@@ -58,7 +59,7 @@ class Pin:
         """Check that a copy can replace the directories. On a new host, files in them belong to something else."""
         ctx, host = self._ctx, self._host
         lacking = BACKUP.run(
-            connect(ctx, host),
+            connect_quietly(ctx, host),
             *("plan_exchange", self._name, directory, "replace" if self._is_home else "fill", *self.paths),
             what=f"cannot restore the directories of {self._name}",
             next_step=f"correct that on {host}, and run the same command again",
@@ -83,7 +84,7 @@ def exchange_directories(ctx: Context, copies: Collection[Copy]) -> None:
         ctx.run.progress(f"{host}: replacing the files of pinned directories")
         run_job(
             ctx,
-            connect(ctx, host),
+            connect_quietly(ctx, host),
             "exchange",
             *sources,
             what="cannot replace the files of pinned directories",

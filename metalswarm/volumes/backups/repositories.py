@@ -11,13 +11,14 @@ from typing import NamedTuple
 from metalswarm.advice import on_host
 from metalswarm.context import Context
 from metalswarm.errors import HostError
+from metalswarm.host.connection import connect_quietly
 from metalswarm.host.script import HostScript
 from metalswarm.parallel import in_parallel
 from metalswarm.ssh.session import Ssh
 from metalswarm.volumes.backups.backup_paths import SCRIPT
 from metalswarm.volumes.backups.repository_faults import cure_at_url, showing_lock_waits
 from metalswarm.volumes.decisions.snapshots import Catalog, Snapshot, owner_of, read_snapshots
-from metalswarm.volumes.stock.copies import connect, off_limits
+from metalswarm.volumes.stock.copies import off_limits
 
 BACKUP = HostScript("backup.sh", "", installed=SCRIPT)
 """The host's own copy, which may be that of an earlier release."""
@@ -37,7 +38,7 @@ def read_catalog(ctx: Context, cluster: str) -> Catalog:
     if not (wanted := spec.backup.volumes):
         return Catalog()
     askers = {wanted.server: spec.managers} if wanted.url else {keeper: (keeper,) for keeper in wanted.keepers}
-    return list_repositories(ctx, cluster, askers, partial(connect, ctx))
+    return list_repositories(ctx, cluster, askers, partial(connect_quietly, ctx))
 
 
 def list_repositories(
@@ -95,7 +96,7 @@ class Attempt(NamedTuple):
 
 
 def read_attempts(ctx: Context, host: str) -> dict[str, Attempt]:
-    return parse_attempts(BACKUP.run(connect(ctx, host), "attempts", what="cannot read its volume backups"))
+    return parse_attempts(BACKUP.run(connect_quietly(ctx, host), "attempts", what="cannot read its volume backups"))
 
 
 def parse_attempts(text: str) -> dict[str, Attempt]:
@@ -108,7 +109,7 @@ def parse_attempts(text: str) -> dict[str, Attempt]:
 def back_up(ctx: Context, host: str, volumes: Collection[str]) -> None:
     """Back up volumes of a host to all places now."""
     try:
-        run_job(ctx, connect(ctx, host), "now", *volumes, what=f"the backup of {', '.join(volumes)} failed")
+        run_job(ctx, connect_quietly(ctx, host), "now", *volumes, what=f"the backup of {', '.join(volumes)} failed")
     except HostError as error:
         own = (cluster.backup.volumes for cluster in ctx.fleet.clusters.values() if host in cluster.hosts)
         if any(wanted and wanted.url for wanted in own):
@@ -119,7 +120,9 @@ def back_up(ctx: Context, host: str, volumes: Collection[str]) -> None:
 def fetch(ctx: Context, host: str, snapshot: Snapshot, directory: str) -> None:
     """Replace a directory of an existing volume by the verified files of a backup. A failure leaves nothing."""
     what = f"cannot restore volume {snapshot.volume} from {snapshot.place}"
-    run_job(ctx, connect(ctx, host), "fetch", snapshot.volume, snapshot.place, snapshot.id, directory, what=what)
+    run_job(
+        ctx, connect_quietly(ctx, host), "fetch", snapshot.volume, snapshot.place, snapshot.id, directory, what=what
+    )
 
 
 def run_job(ctx: Context, ssh: Ssh, *words: str, what: str, unit: str = "", script: HostScript = BACKUP) -> None:

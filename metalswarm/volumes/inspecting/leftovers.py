@@ -11,6 +11,7 @@ from metalswarm.compose.services.volumes import is_pin
 from metalswarm.context import Context
 from metalswarm.docker.data import data_folder
 from metalswarm.errors import HostError, PlanRefused
+from metalswarm.host.connection import connect_quietly
 from metalswarm.host.marker import Marker as Ownership
 from metalswarm.host.marker import MarkerState, read_marker, write_marker
 from metalswarm.host.script import HostScript
@@ -18,7 +19,7 @@ from metalswarm.settings.access import Access
 from metalswarm.settings.codec import encode
 from metalswarm.volumes.decisions.locate import older_copies
 from metalswarm.volumes.stock.census_spec import DATA, Census, Copy, Marker, Stock
-from metalswarm.volumes.stock.copies import connect, off_limits, read_stock
+from metalswarm.volumes.stock.copies import off_limits, read_stock
 
 _SCRIPT = HostScript.load(__package__, "leftovers.sh")
 
@@ -126,7 +127,7 @@ _LEAVE = "systemctl start docker && docker swarm leave --force"
 
 def _read_unused(ctx: Context, host: str) -> Ownership:
     """Return the ownership marker of a host on which no stack runs Docker."""
-    ownership, wanted = read_marker(connect(ctx, host)), ctx.fleet.hosts.get(host)
+    ownership, wanted = read_marker(connect_quietly(ctx, host)), ctx.fleet.hosts.get(host)
     if ownership is None:
         raise PlanRefused(
             "its volumes are not changed, because it has no ownership marker, so no stack has left them",
@@ -157,11 +158,11 @@ def accept(ctx: Context, left: Leftovers) -> None:
         # With a new ID, its backups form a series apart from the former owner's.
         marker = copy.marker.fork() if copy.marker else Marker()
         _run(ctx, left, "reuse", copy.volume, str(copy.directory), stdin=json.dumps(encode(marker)))
-    write_marker(connect(ctx, left.host), ownership.with_data_of(ctx.fleet.owner))
+    write_marker(connect_quietly(ctx, left.host), ownership.with_data_of(ctx.fleet.owner))
 
 
 def _run(ctx: Context, left: Leftovers, command: str, *arguments: str, stdin: str = "") -> None:
-    ssh = connect(ctx, left.host)
+    ssh = connect_quietly(ctx, left.host)
     _SCRIPT.run(
         ssh,
         *(command, data_folder(ssh, ctx.fleet.docker.data_root).path, *arguments),

@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from metalswarm.compose.services.volumes import Consumer
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError
+from metalswarm.host.connection import connect_quietly
 from metalswarm.swarm.redundancy.observe import minimum_of
 from metalswarm.volumes.decisions.plan import find_groups, unbound_data
 from metalswarm.volumes.decisions.snapshots import restored_from
@@ -16,7 +17,7 @@ from metalswarm.volumes.records.known import Known, digest_members
 from metalswarm.volumes.records.observe import Seen
 from metalswarm.volumes.stock.census import take_census
 from metalswarm.volumes.stock.census_spec import Kind
-from metalswarm.volumes.stock.copies import anonymous_volumes, connect, off_limits
+from metalswarm.volumes.stock.copies import anonymous_volumes, off_limits
 
 __all__ = ["survey"]
 
@@ -150,7 +151,7 @@ def _anonymous(ctx: Context, seen: Seen, last: Mapping[str, tuple[str, ...]]) ->
             if service not in found and host not in asked and not off_limits(ctx, host):
                 asked.add(host)
                 try:
-                    found |= anonymous_volumes(connect(ctx, host))
+                    found |= anonymous_volumes(connect_quietly(ctx, host))
                 except (ClusterError, HostError) as error:
                     ctx.run.progress(f"{host}: cannot list its anonymous volumes ({error.brief})")
     return {service: paths for service, paths in {**last, **found}.items() if paths and service in seen.entries}

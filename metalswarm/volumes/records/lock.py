@@ -13,12 +13,13 @@ from contextlib import closing, contextmanager
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import HostError, PlanRefused
+from metalswarm.host.connection import connect_quietly
 from metalswarm.host.lock import Busy, HeldLock, Mode, try_lock
 from metalswarm.local.local_files import is_locked
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.state import observe_view
 from metalswarm.volumes.records.record import Record
-from metalswarm.volumes.stock.copies import connect, off_limits
+from metalswarm.volumes.stock.copies import off_limits
 from metalswarm.wait import Pending, wait_until
 
 _FILE = "/run/metalswarm-volumes.lock"
@@ -35,7 +36,7 @@ class _Locks:
             if self.held[host].is_held:
                 return None
             self.held.pop(host).close()
-        answer = try_lock(connect(ctx, host), _FILE, mode, f"`{command}` on {socket.gethostname()}")
+        answer = try_lock(connect_quietly(ctx, host), _FILE, mode, f"`{command}` on {socket.gethostname()}")
         if isinstance(answer, Busy):
             return answer
         self.held[host] = answer

@@ -14,11 +14,12 @@ from pydantic import TypeAdapter, ValidationError
 
 from metalswarm.context import Context
 from metalswarm.errors import HostError
+from metalswarm.host.connection import connect_quietly
 from metalswarm.parallel import in_parallel
 from metalswarm.swarm.spec import WITNESS_FILE
 from metalswarm.volumes.records.known import Known, read_known
 from metalswarm.volumes.records.observe import Seen
-from metalswarm.volumes.stock.copies import connect, off_limits
+from metalswarm.volumes.stock.copies import off_limits
 
 _WITNESSES_PER_ROLE = 3
 
@@ -95,7 +96,7 @@ def _add_up(records: Iterable[HostsByVolume]) -> HostsByVolume:
 
 def _read(ctx: Context, cluster: str, host: str) -> _Sightings | None:
     try:
-        content = connect(ctx, host).read(WITNESS_FILE)
+        content = connect_quietly(ctx, host).read(WITNESS_FILE)
         if content and (file := _JSON.validate_json(content)).cluster == cluster:
             return file
     except HostError as error:
@@ -108,7 +109,7 @@ def _read(ctx: Context, cluster: str, host: str) -> _Sightings | None:
 
 def _write(ctx: Context, host: str, file: _Sightings) -> _Sightings | None:
     try:
-        connect(ctx, host).write(WITNESS_FILE, _JSON.dump_json(file), mode=0o600)
+        connect_quietly(ctx, host).write(WITNESS_FILE, _JSON.dump_json(file), mode=0o600)
     except HostError as error:
         ctx.run.progress(f"{host}: cannot write {WITNESS_FILE} ({error.brief})")
         return None

@@ -18,6 +18,7 @@ from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.docker.data import data_folder
 from metalswarm.errors import ClusterError
+from metalswarm.host.connection import BRIEF_SECONDS, connect_quietly
 from metalswarm.host.marker import read_marker
 from metalswarm.host.script import HostScript
 from metalswarm.settings.access import Access
@@ -25,9 +26,6 @@ from metalswarm.settings.codec import decode, encode
 from metalswarm.ssh.session import Ssh
 from metalswarm.volumes.stock.census_spec import DATA, LOST, Copy, Kind, Marker, Stock, Usage
 
-__all__ = ["Volume", "anonymous_volumes", "connect", "off_limits", "other_owner", "read_stock"]
-
-_LOOK_SECONDS = 8.0
 _SERVICE = "com.docker.swarm.service.name"
 _ANONYMOUS = re.compile("[0-9a-f]{64}")
 
@@ -63,20 +61,12 @@ def off_limits(ctx: Context, host: str) -> str:
     return LOST if facts.lost else f"on hold ({facts.hold})" if facts.hold else ""
 
 
-def connect(ctx: Context, host: str) -> Ssh:
-    return _connect(ctx, ctx.access(host))
-
-
-def _connect(ctx: Context, access: Access) -> Ssh:
-    return ctx.ssh.connect(access, deadline=ctx.run.deadline(_LOOK_SECONDS).look(_LOOK_SECONDS))
-
-
 def read_stock(ctx: Context, access: Access) -> Stock:
     """Return the named volumes of a host, also if its Docker Engine is stopped or not installed.
 
     :raises HostError: the host does not answer.
     """
-    ssh = _connect(ctx, access)
+    ssh = connect_quietly(ctx, access)
     engine = _ask_engine(ctx, ssh)
     disk = _LIST_COPIES.ask(ssh, _OnDisk, engine.root)
     remote = engine.remote.union(disk.remote)
@@ -97,13 +87,13 @@ def other_owner(ctx: Context, access: Access, stock: Stock) -> str:
     """Return the other stack that has left the volumes of a host, or an empty string."""
     if not (stock.copies or stock.remote):
         return ""
-    marker = read_marker(_connect(ctx, access))
+    marker = read_marker(connect_quietly(ctx, access))
     return marker.data_owner if marker and marker.data_owner != ctx.fleet.owner else ""
 
 
 def _ask_engine(ctx: Context, ssh: Ssh) -> _Engine:
     try:
-        with DockerApi(ssh, timeout=_LOOK_SECONDS) as api:
+        with DockerApi(ssh, timeout=BRIEF_SECONDS) as api:
             root = str(api.info()["DockerRootDir"])
             volumes = api.request("GET", "/volumes").json().get("Volumes") or ()
     except ClusterError:
@@ -146,7 +136,7 @@ class Volume:
     """A volume on one host. Each change needs its Docker Engine, and can be repeated."""
 
     def __init__(self, ctx: Context, host: str, name: str) -> None:
-        self.name, self.ssh = name, connect(ctx, host)
+        self.name, self.ssh = name, connect_quietly(ctx, host)
         self._seconds, self._root = ctx.fleet.deadlines.move, ctx.fleet.docker.data_root
 
     def inspect(self) -> Mapping[str, Any]:

@@ -12,9 +12,8 @@ from metalswarm.errors import SILENT, ClusterError, HostError, PlanRefused
 from metalswarm.machine.observe import is_off
 from metalswarm.settings.access import Access
 from metalswarm.settings.spec import PowerState
-from metalswarm.swarm.managers import ReachableManagers
+from metalswarm.swarm.managers import ReachableManagers, any_manager
 from metalswarm.swarm.state import observe_view
-from metalswarm.swarm.supervision.services import any_manager
 from metalswarm.volumes.decisions.doubts import Doubt
 from metalswarm.volumes.decisions.plan import released
 from metalswarm.volumes.inspecting.review import Review, groups_of, refuse

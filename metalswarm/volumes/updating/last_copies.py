@@ -13,7 +13,7 @@ from metalswarm.compose.syntax.constraints import facts_of
 from metalswarm.context import Context
 from metalswarm.errors import PlanRefused
 from metalswarm.settings.spec import Fleet
-from metalswarm.swarm.redundancy.observe import count_replicas, guarded_services
+from metalswarm.swarm.redundancy.observe import count_replicas, read_minimums
 from metalswarm.swarm.stacks_values import read_values
 from metalswarm.volumes.decisions.doubts import Doubt, give_up, is_abandoned
 from metalswarm.volumes.records.hosts import RunNotes, read_declared
@@ -58,7 +58,8 @@ def last_copies(ctx: Context, host: str, stock: Stock | None, answers: Mapping[s
 
 def _below_minimum(ctx: Context, cluster: str, host: str, seen: Seen) -> Iterator[_Shortage]:
     """Yield the volumes of the swarm's services that have too few healthy replicas."""
-    for count in count_replicas(ctx, guarded_services(ctx, cluster, seen.entries.values()), seen.tasks, seen.nodes):
+    entries = seen.entries.values()
+    for count in count_replicas(ctx, read_minimums(ctx, cluster, entries), entries, seen.tasks, seen.nodes):
         if count.holds_without(host):
             continue
         service = consumer_of(seen.entries[count.service.name])

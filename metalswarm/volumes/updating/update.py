@@ -14,9 +14,9 @@ from metalswarm.errors import ClusterError, PlanRefused
 from metalswarm.locks import timeout
 from metalswarm.settings.spec import Availability, Moment
 from metalswarm.swarm.managers import ReachableManagers
-from metalswarm.swarm.membership.drain import needed_services
+from metalswarm.swarm.membership.needed import needed_services
 from metalswarm.swarm.record import open_record
-from metalswarm.swarm.redundancy.observe import guarded_services
+from metalswarm.swarm.redundancy.observe import read_minimums
 from metalswarm.swarm.tasks.placement import cause_of
 from metalswarm.volumes.decisions.plan import released
 from metalswarm.volumes.inspecting.gaps import gaps_of_images
@@ -170,7 +170,7 @@ class ClusterVolumes:
             self._notes.vacated.update(node.id for node in seen.nodes if node.host == host)
             if host in self._notes.erased:
                 self._notes.cleared.add(host)
-                if guarded_services(self._ctx, self._cluster, seen.entries.values()):
+                if read_minimums(self._ctx, self._cluster, seen.entries.values()):
                     self._notes.replicated[host] = self._cluster
             self._notes.erased.discard(host)
             if left := [what for what, hosts in self._remember().unbound.items() if host in hosts]:

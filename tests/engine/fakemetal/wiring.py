@@ -22,10 +22,10 @@ import metalswarm.rollout.system
 import metalswarm.stackengine.node
 import metalswarm.stackengine.ring
 import metalswarm.swarm.contents
-import metalswarm.swarm.membership.drain
 import metalswarm.swarm.membership.gates
 import metalswarm.swarm.membership.join
 import metalswarm.swarm.membership.leave
+import metalswarm.swarm.membership.needed
 import metalswarm.swarm.supervision.maintain
 import metalswarm.volumes.updating.guard
 import metalswarm.volumes.updating.update
@@ -62,7 +62,7 @@ metalswarm.features.host.remove_features = lambda *given: None
 metalswarm.features.host.observe_features = lambda *given: metalswarm.features.host.Findings()
 metalswarm.rollout.reinstall.ReachableManagers.open = lambda self, swarm, **_: nullcontext(None)
 metalswarm.rollout.successors.await_new_servers = lambda ctx, name, host: None
-metalswarm.swarm.membership.drain.refuse_needed_host = lambda ctx, name, host, wanted: None
+metalswarm.swarm.membership.needed.refuse_needed_host = lambda ctx, name, host, wanted: None
 metalswarm.volumes.updating.guard.before_erase = create_autospec(metalswarm.volumes.updating.guard.before_erase)
 metalswarm.volumes.updating.update.ClusterVolumes = create_autospec(metalswarm.volumes.updating.update.ClusterVolumes)
 metalswarm.swarm.contents.observe_contents = cluster.observe_contents

@@ -124,6 +124,12 @@ def test_the_example_of_postgres_can_be_included_without_a_warning(tmp_path, com
     assert services["postgres"]["environment"]["CONSUL_KEY_PREFIX"] == "stacks/shop/"
 
 
+def test_only_a_service_without_consul_lacks_its_variables(tmp_path):
+    text = "services: {db: {image: db, environment: [CONSUL_SERVERS]}, web: {image: web, environment: [CONSUL_CACERT]}}"
+    (note,) = (note for note in prepare(tmp_path, consul=["db"], text=text).notes if "no value" in note)
+    assert note.startswith("shop: web gets no value for CONSUL_CACERT;")
+
+
 @pytest.mark.parametrize("consul", [False, ["db"]])
 def test_the_example_of_postgres_warns_if_it_does_not_get_consul(tmp_path, compose_bin, consul):
     shutil.copytree(CHECKOUT / "examples/postgres", tmp_path / "postgres")

@@ -54,7 +54,7 @@ def test_a_new_url_that_refuses_is_an_error_each_time(machine, webhook):
 @pytest.mark.parametrize("user", ["n2", "n1"])
 def test_a_url_that_a_manager_already_uses_gives_only_a_warning(machine, webhook, monkeypatch, tmp_path, user):
     other = Machine(tmp_path / "n1")
-    monkeypatch.setattr("metalswarm.features.notify.trial.connect", lambda ctx, host: {"n1": other}[host])
+    monkeypatch.setattr("metalswarm.features.notify.trial.connect_quietly", lambda ctx, host: {"n1": other}[host])
     {"n1": other, "n2": machine}[user].write(SETTINGS, json.dumps({"webhook": webhook.url, "heartbeat": ""}))
     webhook.status = 503
     (warning,) = try_on(machine)

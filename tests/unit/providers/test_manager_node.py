@@ -66,7 +66,8 @@ def test_it_is_deregistered_while_its_cluster_is_wanted(act, inputs, born) -> No
 def test_the_first_link_to_go_asks_whether_services_need_the_node(act, inputs, born) -> None:
     remove = act("metalswarm.stackengine.node.remove_manager_node")
     refuse = act(
-        "metalswarm.swarm.membership.drain.refuse_needed_host", PlanRefused("services of blue may run on no other node")
+        "metalswarm.swarm.membership.needed.refuse_needed_host",
+        PlanRefused("services of blue may run on no other node"),
     )
     PROVIDER.check({}, {**inputs, "host": "n9"})
     with pytest.raises(PlanRefused):

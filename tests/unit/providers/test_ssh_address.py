@@ -11,7 +11,7 @@ from metalswarm.components.internal.inputs import host_inputs
 from metalswarm.errors import HostError, HostFault, SettingsError
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.providers.boot_device import machine_spec
-from metalswarm.providers.resource import pinned_access
+from metalswarm.providers.properties import pinned_access
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.validate import claimed_twice

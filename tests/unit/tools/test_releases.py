@@ -67,7 +67,7 @@ def test_a_program_without_a_download_is_built(tmp_path: Path, capsys, archives,
     assert official(replace(publish(tmp_path, "probe"), archives=archives), built=BUILT) is None
     message = capsys.readouterr().err
     assert reason in message
-    assert message.startswith("building ")
+    assert message.startswith("building probe 1.0, because it cannot be downloaded (")
 
 
 def test_an_earlier_build_stays_in_use(tmp_path: Path) -> None:
