@@ -8,7 +8,7 @@ from functools import reduce
 from importlib import import_module
 from importlib.machinery import ModuleSpec
 from importlib.util import find_spec
-from types import ModuleType
+from types import CodeType, ModuleType
 from typing import Any
 
 __all__ = ["MOVED", "MOVED_PACKAGES", "accept_moved_modules", "redirect_package"]
@@ -211,8 +211,17 @@ class _Redirect:
         return None
 
     def exec_module(self, module: ModuleType) -> None:
-        name = module.__name__.removeprefix("metalswarm.")
-        present, _, inside = (_present_name(name) or name).partition(":")
-        found = import_module(f"metalswarm.{present}")
+        present, _, inside = _target(module.__name__).partition(":")
+        found = import_module(present)
         # An import returns whatever `sys.modules` has after this call.
         sys.modules[module.__name__] = reduce(getattr, inside.split("."), found) if inside else found
+
+    def get_code(self, name: str) -> CodeType:
+        """Return what `python -m` runs. The launcher of release 0.1 starts the provider server by its former name."""
+        call = f"import runpy; runpy.run_module({_target(name)!r}, run_name='__main__', alter_sys=True)"
+        return compile(call, name, "exec")
+
+
+def _target(former: str) -> str:
+    name = former.removeprefix("metalswarm.")
+    return f"metalswarm.{_present_name(name) or name}"

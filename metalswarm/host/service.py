@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
+from itertools import chain, repeat
 
 from metalswarm.advice import on_host
 from metalswarm.errors import HostError, HostFault, MetalError
@@ -189,8 +191,7 @@ def start(ssh: Ssh, name: str, *, deadline: Deadline, data: str = "") -> None:
     :param data: see :func:`ensure_active`.
     :raises HostError: see :func:`ensure_active`.
     """
-    _job(ssh, "start", name)
-    _wait_active(ssh, name, deadline, data)
+    _wait_active(ssh, name, _job(ssh, "start", name), deadline, data)
 
 
 def restart(ssh: Ssh, name: str, *, deadline: Deadline, data: str = "") -> None:
@@ -199,8 +200,7 @@ def restart(ssh: Ssh, name: str, *, deadline: Deadline, data: str = "") -> None:
     :param data: see :func:`ensure_active`.
     :raises HostError: see :func:`ensure_active`.
     """
-    _job(ssh, "restart", name)
-    _wait_active(ssh, name, deadline, data)
+    _wait_active(ssh, name, _job(ssh, "restart", name), deadline, data)
 
 
 def forget_failure(ssh: Ssh, *names: str) -> None:
@@ -217,10 +217,10 @@ def stop(ssh: Ssh, name: str, *, deadline: Deadline, disable: bool = True) -> bo
         ssh.script(_SET_ENABLED, "disable", name)
     if seen.active in ("inactive", "failed"):
         return False
-    _job(ssh, "stop", name)
+    states = _job(ssh, "stop", name)
 
     def probe() -> bool | Pending:
-        now = observe_unit(ssh, name)
+        now = next(states)
         return True if now.active in ("inactive", "failed") else Pending(str(now))
 
     wait_until(f"{name} stops", probe, deadline=deadline, fail=_failure(ssh, name), interval=0.5, host=_host(ssh))
@@ -231,23 +231,29 @@ def stop(ssh: Ssh, name: str, *, deadline: Deadline, disable: bool = True) -> bo
 # that of a healthy service goes on without this command.
 _JOB = f"""
 [ "$1" = stop ] || systemctl reset-failed -- "$2" 2>/dev/null || true
-exec timeout {_HEALTHY_SECONDS} systemctl "$1" -- "$2"
+status=0
+timeout {_HEALTHY_SECONDS} systemctl "$1" -- "$2" >&2 || status=$?
+systemctl show --no-pager --property={_PROPERTIES} -- "$2"
+exit "$status"
 """
 
 
-def _job(ssh: Ssh, verb: str, name: str) -> None:
+def _job(ssh: Ssh, verb: str, name: str) -> Iterator[UnitState]:
+    """Start, restart or stop a unit. Return its states: the first one is from that command, later ones are read."""
     done = ssh.script(_JOB, verb, name, check=False)
-    if done.rc not in (0, _LATE) and observe_unit(ssh, name).active not in ("activating", "failed"):
+    state = parse_show(done.stdout)
+    if done.rc not in (0, _LATE) and state.active not in ("activating", "failed"):
         raise HostError(
             f"systemd refuses to {verb} {name}",
             fault=HostFault.COMMAND,
             host=_host(ssh),
             tried=[f"systemctl {verb} {name}"],
-            seen=(done.stderr or done.stdout).strip() or f"status {done.rc}",
+            seen=done.stderr.strip() or f"status {done.rc}",
         )
+    return chain([state], map(partial(observe_unit, ssh), repeat(name)))
 
 
-def _wait_active(ssh: Ssh, name: str, deadline: Deadline, data: str) -> None:
+def _wait_active(ssh: Ssh, name: str, states: Iterator[UnitState], deadline: Deadline, data: str) -> None:
     """Wait until the unit is active.
 
     A crashing service is active for a moment. So one that does not notify systemd must keep its main process.
@@ -257,7 +263,7 @@ def _wait_active(ssh: Ssh, name: str, deadline: Deadline, data: str) -> None:
 
     def probe() -> UnitState | Pending:
         nonlocal last, since
-        now, clock = observe_unit(ssh, name), deadline.run.clock()
+        now, clock = next(states), deadline.run.clock()
         if now != last:
             last, since = now, clock
         # While a job is queued, the state is that of the old process.

@@ -15,9 +15,13 @@ HOME = f"/var/lib/docker/volumes/{VOLUME}"
 PAUSED = "docker ps --quiet --filter status=paused"
 
 
-def backup_stack(lab, pulumi):
+def offer_backup_server(lab):
     spec, more = lab.spec, ("restic-rest-server",)
     put_link(spec.directory / "mirror/www" / spec.system, ensure_packages(spec.cache, spec.system, Run(), more=more))
+
+
+def backup_stack(lab, pulumi):
+    offer_backup_server(lab)
     stack = two_pools(lab, pulumi)
     stack.fleet["clusters"]["blue"] |= {"stacks": {}, "backup": {"automatic": False}}
     return stack

@@ -1,4 +1,4 @@
-"""A running cluster of release 0.5 with a built site behind the proxy, a migration and a database."""
+"""A running cluster of release 0.5 with a built site, HTTPS, a migration, a schedule, notifications and backups."""
 
 from __future__ import annotations
 
@@ -8,15 +8,21 @@ import pytest
 import yaml
 
 from metalswarm.settings.sections.https import HttpsSpec
-from tests.acme import visit
-from tests.lab.built_site import DOMAIN, MANAGER, certificate_of, context_of, describe_site, write_version
-from tests.lab.database import DB
+from tests.acme import Pebble, visit
+from tests.lab.backups import configure, offer_backup_server, says
+from tests.lab.built_site import DOMAIN, MANAGER, WORKER, certificate_of, context_of, describe_site, write_version
+from tests.lab.database import DATA, DB, VOLUME
 from tests.lab.labs import small_lab
 from tests.lab.other_commit import use_checkout, use_commit
 from tests.lab.stack import LabStack
+from tests.waiting import wait_for
+from tests.webhook import Webhook
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("metalswarm/compat", "metalswarm/compose", "metalswarm/deployment", "metalswarm/features/https")
+COVERS = ("metalswarm/compat", "metalswarm/compose", "metalswarm/deployment", "metalswarm/features")
+
+ORDERED = "ordered.test"
+"""Second domain of the site, whose certificate comes from the ACME server."""
 
 
 def write_files_of_the_release(stack: LabStack) -> None:
@@ -27,13 +33,16 @@ def write_files_of_the_release(stack: LabStack) -> None:
     del services["web"]["volumes"], services["migrate"]["volumes"]
     services["migrate"]["command"] = "true"
     services["db"] = DB | {"image": "busybox:1.37", "deploy": {"endpoint_mode": "dnsrr"}}
+    services["web"]["deploy"]["labels"]["metalswarm.domain"] += f", {ORDERED}:8000"
+    schedule = {"metalswarm.schedule": "17 3 29 2 *"}
+    services["report"] = {"image": "busybox:1.37", "command": "true", "deploy": {"labels": schedule}}
     file.write_text(yaml.safe_dump({"services": services, "volumes": {"data": {}}}))
     (context_of(stack) / ".env").write_text("TOKEN=made-up-for-this-test\n")
 
 
 def own_tasks(stack: LabStack) -> dict[str, str]:
     """Return the state of each task that the site's services have or had."""
-    tasks = stack.docker("/tasks", params={"filters": '{"service": ["shop_web", "shop_migrate", "shop_db"]}'})
+    tasks = stack.docker("/tasks", params={"filters": '{"label": ["com.docker.stack.namespace=shop"]}'})
     return {task["ID"]: task["Status"]["State"] for task in tasks}
 
 
@@ -41,26 +50,67 @@ def served(stack: LabStack) -> str:
     return visit(stack.address(MANAGER), DOMAIN, certificate_of(stack)).text
 
 
-def test_the_upgrade_restarts_no_service_and_runs_no_job(pulumi_bin: Path, compose_bin: Path, tmp_path: Path):
+@pytest.fixture
+def lab():
     with small_lab(hosts=2) as lab:
-        stack = describe_site(lab, pulumi_bin, tmp_path / "project", megabytes=1)
-        write_files_of_the_release(stack)
-        stack.fleet["clusters"]["blue"]["https"]["image"] = HttpsSpec.image  # the only tag that the lab has
-        stack.compares = False
-        use_commit(stack, "9da3a9f", tmp_path / "release")
-        stack.up(timeout=900).expect()
-        before = own_tasks(stack)
-        assert sorted(before.values()) == ["complete", "running", "running", "running"]
+        offer_backup_server(lab)
+        yield lab
 
-        use_checkout(stack)
-        stack.compares = True
-        assert "the build gets .env" in stack.preview().expect().output
-        stack.up().expect()
-        assert (own_tasks(stack), served(stack)) == (before, "1")
-        status = stack.metalswarm("status", "--stack", "dev", timeout=300)
-        assert status.returncode == 0, status.stdout + status.stderr
-        assert set(stack.preview("--refresh").expect().changes) == {"same"}
 
-        write_version(stack, "2")
-        stack.up().expect()
-        assert served(stack) == "2"
+@pytest.fixture
+def pebble(lab, tmp_path: Path):
+    with Pebble(tmp_path / "pebble", str(lab.spec.mirror_address)) as pebble:
+        yield pebble.start()
+
+
+@pytest.fixture
+def webhook(lab):
+    with Webhook(str(lab.spec.mirror_address)) as webhook:
+        yield webhook
+
+
+@pytest.fixture
+def stack(lab, pebble: Pebble, webhook: Webhook, pulumi_bin: Path, compose_bin: Path, tmp_path: Path) -> LabStack:
+    """Return the stack after the first update with the code of the release."""
+    stack = describe_site(lab, pulumi_bin, tmp_path / "project", megabytes=1)
+    write_files_of_the_release(stack)
+    cluster = stack.fleet["clusters"]["blue"]
+    cluster["https"] |= {**pebble.settings, "image": HttpsSpec.image}  # the only tag that the lab has
+    cluster |= {"notify": "ops", "backup": {"automatic": False}}
+    configure(stack, to=[MANAGER, WORKER], schedule="yearly")
+    stack.project.environment["METALSWARM_SECRET_OPS"] = webhook.url
+    pebble.point(ORDERED, stack.address(MANAGER))
+    stack.compares = False
+    use_commit(stack, "9da3a9f", tmp_path / "release")
+    stack.up(timeout=900).expect()
+    return stack
+
+
+def test_the_upgrade_restarts_no_service_and_runs_no_job(stack: LabStack, pebble: Pebble, webhook: Webhook):
+    stack.ssh(MANAGER, "docker service scale --detach shop_report=1")
+    settled = ["complete", "complete", "running", "running", "running"]
+    wait_for("the scheduled job has run", lambda: sorted(own_tasks(stack).values()) == settled, seconds=60)
+    stack.ssh(WORKER, f"echo before >{DATA}/release")
+    says(stack, "volume backup")
+    time = stack.ssh(WORKER, f"date -u +%FT%TZ; echo after >{DATA}/release")
+    before, orders, page = own_tasks(stack), pebble.orders, visit(stack.address(MANAGER), ORDERED, pebble.root)
+    assert (orders, page.text) == (1, "1")
+
+    use_checkout(stack)
+    stack.compares = True
+    assert "the build gets .env" in stack.preview().expect().output
+    stack.up().expect()
+    stack.ssh(MANAGER, "systemctl start metalswarm-https-renew.service metalswarm-schedules.service")
+    says(stack, "status")
+    assert set(stack.preview("--refresh").expect().changes) == {"same"}
+    assert (own_tasks(stack), served(stack)) == (before, "1")
+    assert (pebble.orders, visit(stack.address(MANAGER), ORDERED, pebble.root)) == (orders, page)
+    (message,) = webhook.lines
+    assert "test" in message
+
+    says(stack, f"volume restore {VOLUME} --time {time}")
+    assert stack.ssh(WORKER, f"cat {DATA}/release") == "before"
+
+    write_version(stack, "2")
+    stack.up().expect()
+    assert served(stack) == "2"

@@ -1,5 +1,6 @@
 """Import paths of earlier releases."""
 
+import os
 import subprocess
 import sys
 from importlib import import_module
@@ -9,6 +10,7 @@ import pytest
 
 from metalswarm.compat.modules import MOVED, MOVED_PACKAGES
 from metalswarm.runtime.provider.process import process
+from tests.engine.project import CHECKOUT
 
 
 @pytest.mark.parametrize("former", [name for name, present in MOVED.items() if ":" not in present])
@@ -55,3 +57,9 @@ def test_a_module_that_left_a_moved_package_is_still_imported_from_it():
     program = "from metalswarm.status import volumes; print(volumes.__name__)"
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=False)
     assert done.stdout.split() == ["metalswarm.volumes.inspecting.status"], done.stderr
+
+
+def test_the_command_of_the_first_launcher_starts_the_provider_server():
+    command, environment = [sys.executable, "-m", "providers.server"], os.environ | {"METALSWARM_WORKERS": "0"}
+    done = subprocess.run(command, cwd=CHECKOUT, env=environment, capture_output=True, text=True, check=False)
+    assert "METALSWARM_WORKERS=0: must be a positive number" in done.stderr
