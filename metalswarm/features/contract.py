@@ -58,6 +58,7 @@ class Feature(ABC, Generic[Spec, Seen]):
     :cvar resource: type of the resource that stores its spec; for a hook, `Hook.<name>`.
     :cvar key: the input of that resource.
     :cvar drains: a change needs a drain. Only features of `HostReady` can ask for one.
+    :cvar is_removed_last: other features need it while they leave a host.
     :cvar removable: it is taken off a host that no longer has it in its configuration. Otherwise it stays as it is.
     :cvar needs_bmc: it is read through the BMC.
     :cvar spec_type: the dataclass of its spec; without one, the spec is the value in the configuration.
@@ -71,6 +72,7 @@ class Feature(ABC, Generic[Spec, Seen]):
     key: ClassVar[str] = "features"
     drains: ClassVar[bool] = False
     removable: ClassVar[bool] = False
+    is_removed_last: ClassVar[bool] = False
     needs_bmc: ClassVar[bool] = False
     spec_type: ClassVar[type | None] = None
     revision: ClassVar[str] = ""

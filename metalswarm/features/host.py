@@ -89,8 +89,7 @@ def remove_features(ctx: Context, access: Access, changes: Changes, warn: Callab
         ctx.run.progress(f"{access.host}: not removed: {names} ({error.brief})")
         _leave_on_host(ctx, access, changes, error.brief)
         return
-    # In reverse order, because a feature may need earlier ones: a keeper hands over its backups through the tunnels.
-    change_features(ctx, access, changes[::-1], warn)
+    change_features(ctx, access, sorted(changes, key=lambda change: change.feature.is_removed_last), warn)
 
 
 def _leave_on_host(ctx: Context, access: Access, changes: Changes, silence: str) -> None:

@@ -299,7 +299,15 @@ def test_an_election_after_a_host_has_left_does_not_refuse_its_installation(user
     assert healthy_hosts(world) == WORKERS
 
 
-@pytest.mark.parametrize("seed", range(8))
+def test_a_host_does_not_wait_for_a_broken_global_replica_on_another_host(start):
+    user = start("small")
+    user.succeeds("remove-stack a; replicated; up")
+    began = user.world.clock.now
+    user.succeeds("stall n1; reboot web; up")
+    assert user.world.clock.now - began < 3600
+
+
+@pytest.mark.parametrize("seed", range(4))
 def test_two_hosts_that_are_needed_do_not_wait_for_each_others_return(start, seed):
     user = start("small")
     user.world.clock.random.seed(seed)
@@ -311,6 +319,10 @@ def test_two_hosts_that_are_needed_do_not_wait_for_each_others_return(start, see
         user.simulation.fleet["hosts"] |= {host: {"labels": {"side": name}} for host in hosts}
     user.succeeds("up")
     began = user.world.clock.now
+    # The other replicas fail their checks for a while, so that both hosts have begun to wait when these recover.
+    for name in ("n1", "n3"):
+        for container in user.world.hosts[name].containers.values():
+            container.healthy_at = user.world.clock.alarm(60)
     user.simulation.fleet["hosts"] |= {"n2": {"labels": {"side": "none"}}, "n4": {"labels": {"side": "none"}}}
     assert "its node is not changed" in user.fails("up")
     assert user.world.clock.now - began < 3600

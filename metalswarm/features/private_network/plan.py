@@ -33,6 +33,7 @@ class Seen:
 class PrivateNetworkFeature(Feature[TunnelSpec, Seen]):
     name = NAME
     removable = True
+    is_removed_last = True  # a keeper hands over its backups through the tunnels
     spec_type = TunnelSpec
     revision = revision_of(TABLE, *UNITS.values())
 

@@ -364,7 +364,7 @@ def await_failed(ctx: Context, record: SwarmRecord | None, host: str) -> None:
 
 
 def services_whole_on(manager: DockerApi, node: str) -> tuple[str, ...]:
-    """Return the IDs of the replicated services that run on a node and have all their replicas."""
+    """Return the IDs of the services that run on a node, except replicated ones that lack replicas."""
     here = {str(task["ServiceID"]) for task in manager.tasks(node) if _runs(task) and task.get("ServiceID")}
     return tuple(sorted(service for service in here if _lacks(manager, service, tolerated=False) is None))
 

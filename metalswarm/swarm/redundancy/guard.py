@@ -153,12 +153,12 @@ def await_started(
 def await_successors(ctx: Context, cluster: str, manager: DockerApi, host: str, services: Collection[str]) -> None:
     """Wait while replicas that the drain of a host has moved are still copying their data.
 
-    :param services: IDs of the replicated services that ran on the host.
+    :param services: IDs of the services that ran on the host. Replicas of global services do not move.
     """
 
     def awaited() -> str:
         counts = read_redundancy(ctx, cluster, manager, services)
-        return _not_yet([count for count in counts if count.hosts(Health.STARTING)])
+        return _not_yet([count for count in counts if count.service.replicas and count.hosts(Health.STARTING)])
 
     if services:
         await_replicas(ctx, "its replicas are healthy on other nodes", awaited, host=host)

@@ -18,7 +18,8 @@ RELEASED = Marker("shop/prod", "n1", 1, "g1", MarkerState.RELEASED, False, "mach
 @pytest.fixture
 def host(tmp_path, monkeypatch):
     markers = [RELEASED]
-    monkeypatch.setattr(copies, "connect_quietly", lambda *_: Shell())
+    for module in (copies, leftovers):
+        monkeypatch.setattr(module, "connect_quietly", lambda *_: Shell())
     monkeypatch.setattr(copies, "_ask_engine", lambda *_: copies._Engine(str(tmp_path), running=False))
     monkeypatch.setattr(leftovers, "data_folder", lambda *_: SimpleNamespace(path=str(tmp_path)))
     monkeypatch.setattr(leftovers, "read_marker", lambda _: markers[-1])
