@@ -77,7 +77,7 @@ def stack(lab, pebble: Pebble, webhook: Webhook, pulumi_bin: Path, compose_bin: 
     cluster = stack.fleet["clusters"]["blue"]
     cluster["https"] |= {**pebble.settings, "image": HttpsSpec.image}  # the only tag that the lab has
     cluster |= {"notify": "ops", "backup": {"automatic": False}}
-    configure(stack, to=[MANAGER, WORKER], schedule="yearly")
+    configure(stack, to=[MANAGER, WORKER], schedule="weekly")
     stack.project.environment["METALSWARM_SECRET_OPS"] = webhook.url
     pebble.point(ORDERED, stack.address(MANAGER))
     stack.compares = False
