@@ -255,8 +255,8 @@ def next_login(change: Change | None, named: str, wanted: str) -> str | Refuse:
     other = f"; the password of '{left[0]}' was not tried" if left else ""
     each = f"the password of '{left[0]}'" if left else "each once more"
     return Refuse(
-        f"neither the password of profile '{change.before}' nor that of '{change.after}' is confirmed, and more logins "
-        f"could lock the account{other}",
+        f"neither the password of profile '{change.before}' nor the password of '{change.after}' is confirmed, "
+        f"and more logins could lock the account{other}",
         "wait 30 minutes, because the BMC may have locked the account, then run "
         f"`metalswarm bmc password {{host}} --to {wanted} --again`. The command tries {each}. If it fails, set the "
         f"password of '{wanted}' on the BMC's web page, then {AGAIN}",

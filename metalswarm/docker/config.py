@@ -281,7 +281,7 @@ def check_tls(ssh: Ssh, port: int, *, authority: Authority, deadline: Deadline, 
             raise ClusterError(
                 f"port {port} accepts the certificates of hosts",
                 host=host,
-                tried=[f"GET https://localhost:{port}/_ping with a certificate like that of a host"],
+                tried=[f"GET https://localhost:{port}/_ping with a certificate like a host's certificate"],
                 seen=f"HTTP status {answer}",
                 next_step=restart_docker(host),
             )

@@ -222,7 +222,7 @@ _OPEN = {
 def open_advice(seen: Filter, ports: Sequence[str], members: Collection[str], *, host: str, peer: str) -> str:
     """Return the advice that opens ports of a host for the members of its cluster."""
     if not seen.managed and (command := open_command(seen, ports, members)):
-        at_boot = ", and add these rules to those that the host loads at boot"
+        at_boot = ", and add these rules to the rules that the host loads at boot"
         return f"run {on_host(host, command)}{'' if seen.kind in ('firewalld', 'ufw') else at_boot}"
     numbered = ", ".join(port for port in ports if port != VRRP)
     traffic = " and ".join(filter(None, (numbered, *(f"IP protocol {id_}" for id_ in _protocols(ports).values()))))

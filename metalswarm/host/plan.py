@@ -227,7 +227,7 @@ def refuse_other_metal(spec: ReadySpec, facts: Facts) -> None:
             "the system runs on other hardware than before",
             fault=HostFault.NOT_OURS,
             host=spec.host,
-            tried=["compared serial, uuid and MACs with those recorded for this incarnation"],
+            tried=["compared serial, uuid and MACs with the values recorded for this incarnation"],
             seen="; ".join(changed),
             next_step=f"correct `hosts.{spec.host}.{spec.login_setting}` in the inventory, or the cabling. If you "
             f"moved the disks or the mainboard of {spec.host}, {identity.accept_metal(spec.host, spec.assignment)}",

@@ -77,8 +77,8 @@ def log_in(ctx: Context, api: PortainerApi, wanted: PortainerSpec, cluster: Clus
         f"Portainer does not accept {secret} as the password of admin",
         host=wanted.host,
         seen="it took the password of its first start, and keeps it until somebody changes it there",
-        next_step=f"change the password at {console_url(ctx.fleet, cluster)} to that of {secret}, or set {secret} to "
-        f"the one that is valid there: `pulumi config set --secret {secret}`",
+        next_step=f"change the password at {console_url(ctx.fleet, cluster)} to the value of {secret}, "
+        f"or set {secret} to the one that is valid there: `pulumi config set --secret {secret}`",
     )
 
 

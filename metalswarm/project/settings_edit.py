@@ -77,7 +77,7 @@ class StackSettings:
                 return cls(found.name, path, (), draft, Program(draft, {urn.rpartition("::")[2] for urn in urns}))
             if document:
                 raise SettingsError(
-                    [f"{path.name}: has no hosts, and those of the program are known only after its first update"],
+                    [f"{path.name}: has no hosts, and the program's hosts are known only after its first update"],
                     next_step="`pulumi up`",
                 )
         fleet = load_stack(data, path.name, root=folder, owner=found.owner)

@@ -134,7 +134,7 @@ class Problems:
         result = nested(data, model)
         for key in contradictions(result):
             del result[key]
-            edit = f"replace the nested value by that of the line `{key}`, and remove this line,"
+            edit = f"replace the nested value by the value of the line `{key}`, and remove this line,"
             self.add(key, "has another value where it is nested", "one value", file=file, edit=edit)
         return result
 

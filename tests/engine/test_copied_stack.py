@@ -203,7 +203,7 @@ def test_the_first_name_of_a_renamed_stack_is_not_free(prod: Project) -> None:
     configure(prod, "n2")
     prod.run("config", "set", "metalswarm:keep-seed", "prod").expect()
     refused = prod.preview().expect(ok=False).output
-    assert "stack production already marks its hosts, volumes and backups as those of metalswarm/prod" in refused
+    assert "stack production already marks its hosts, volumes and backups as belonging to metalswarm/prod" in refused
     assert "`pulumi stack rename --stack prod prod-2`" in refused
     prod.run("stack", "rename", "--stack", "prod", "prod-2").expect()
     replace(prod, stack="prod-2").preview().expect()

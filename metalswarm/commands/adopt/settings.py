@@ -297,7 +297,7 @@ def adopted(state: ClusterState, spec: AdoptOptions) -> Adopted:
     else:
         notes.append(
             "not rebuilt: Docker stacks, hooks, backups, the firewall, the floating address, and host settings such "
-            "as networks and SSH keys. Add those that the cluster had before you run `pulumi up`"
+            "as networks and SSH keys. Add the settings that the cluster had before you run `pulumi up`"
         )
     fleet["docker"] = docker_part(state, notes)
     artifact, consul = consul_part(state, cluster, spec.consul_url, fill_in)

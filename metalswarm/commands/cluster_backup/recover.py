@@ -202,7 +202,7 @@ def rejoin(ctx: Context, cluster: str, host: str, *, founder: str) -> None:
     with DockerApi(ssh) as api:
         local = observe_local(ssh, api)
         if local.state is not LocalState.INACTIVE:
-            ctx.run.progress(f"{host}: leaving its old swarm to join that of {founder}")
+            ctx.run.progress(f"{host}: leaving its old swarm to join the swarm of {founder}")
             leave(ssh, api, deadline=ctx.run.deadline(limits.engine))
     if local.node is not None:
         manager = connect(ctx, founder, limits.ssh)

@@ -49,7 +49,7 @@ def _unknown(access: Access, seen: Authorized, known: set[str]) -> Trouble | Non
     others, limited = seen.others(known), seen.others({*known, *seen.unlimited})
     if not others:
         return None
-    adopt = "list them under `ssh_keys` in the stack file, and run `pulumi up`. Then remove those to revoke"
+    adopt = "list them under `ssh_keys` in the stack file, and run `pulumi up`. Then remove the keys to revoke"
     by_hand = (
         f"`ssh_keys` takes no options such as `command=` or `from=`, so do not list {', '.join(limited)}. "
         f"To revoke such a key, delete its line from {' or '.join(seen.files)} in `metalswarm ssh {access.host}`"

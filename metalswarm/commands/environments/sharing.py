@@ -28,7 +28,7 @@ def refuse_same_owner(stack: str, owner: str, others: Iterable[Environment]) -> 
         return
     is_copy = owner.rpartition("/")[2] != stack
     raise PlanRefused(
-        f"stack {other.name} already marks its hosts, volumes and backups as those of {owner}, so the new stack "
+        f"stack {other.name} already marks its hosts, volumes and backups as belonging to {owner}, so the new stack "
         f"{stack} would take them for its own; nothing was changed",
         next_step=f"remove `renamed` from Pulumi.{stack}.yaml"
         if is_copy

@@ -229,7 +229,7 @@ def _without_redfish_parts(place: BmcPlace) -> BmcPlace:
     if not (place.system or place.plain_http or has_redfish_port):
         return place
     port = 0 if has_redfish_port else place.port
-    return replace(place, system="", plain_http=False, port=port, dropped=(*place.dropped, "those for Redfish"))
+    return replace(place, system="", plain_http=False, port=port, dropped=(*place.dropped, "the parts for Redfish"))
 
 
 def _first(row: Row, *titles: str) -> str:

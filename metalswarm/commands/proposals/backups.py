@@ -51,4 +51,4 @@ def replace_keeper(draft: Draft, old: str, joining: Sequence[str]) -> Iterator[s
         new = next((name for name in (*joining, *members) if name not in (*keepers, *draft.faulty)), "")
         if old in keepers and new:
             draft.more[path] = [new if name == old else name for name in keepers]
-            yield f"{cluster.name}: {new} keeps the volume backups instead of {old}, and copies those of the others"
+            yield f"{cluster.name}: {new} keeps the volume backups instead of {old}, and copies the existing ones"

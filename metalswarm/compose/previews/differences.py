@@ -111,7 +111,7 @@ def _dropped(source: Source, normal: Mapping[str, Any], documents: Mapping[str, 
     if any(substitute(one, source.environment).startswith(("127.", "[::1]")) for one in ports if isinstance(one, Text)):
         yield "a loopback port is open on each host"
     if any(service.get("entrypoint") in ("", []) for service in written):
-        yield "an empty entrypoint does not replace that of the image"
+        yield "an empty entrypoint does not replace the image's entrypoint"
     for name, service in services.items():
         deploy = service.get("deploy") or {}
         ends = name in source.awaited or service.get("restart") == "no"

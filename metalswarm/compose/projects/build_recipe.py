@@ -110,7 +110,7 @@ class RecipeReader:
                 self.contexts[directory, file] = self._read_context(directory, self._rules(directory, file))
             except OSError as error:
                 what = f"{error.filename} cannot be read ({error.strerror})"
-                raise BadBuild(key, what, "readable files, and those that .dockerignore lists") from None
+                raise BadBuild(key, what, "readable files, and files that .dockerignore lists") from None
             except TooDeep as error:
                 raise BadBuild(key, str(error), "fewer levels, or that directory in .dockerignore") from None
             except ValueError as error:

@@ -80,8 +80,8 @@ def build_commands(result: Translated, spec: DockerStackSpec) -> Iterator[str]:
         commands.append(["metalswarm", "image", "push", *local])
     variables = ", with the stack's variables in your shell" if spec.environment or spec.secrets else ""
     yield (
-        f"Swarm builds no images, and would pull those of {names_in_short(built)} by name. Set `build: true` in the "
-        "stack, or first run "
+        f"Swarm builds no images, and would pull the images of {names_in_short(built)} by name. "
+        "Set `build: true` in the stack, or first run "
         f"`{' && '.join(map(shlex.join, commands))}`{variables}"
     )
 

@@ -76,7 +76,7 @@ def _local(service: Service, mount: Mapping[str, Any], local: Local) -> None:
             _attach(service, path, posixpath.join(target, below), file)
         else:
             service.note(f"{path} is left out, because Docker refuses an empty config")
-    service.note(f"the files of {local.path} become configs, next to those that the image has in {target}")
+    service.note(f"the files of {local.path} become configs, next to the image's own files in {target}")
 
 
 def _attach(service: Service, path: str, target: str, file: LocalFile) -> str:

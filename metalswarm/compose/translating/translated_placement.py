@@ -35,7 +35,7 @@ def place_services(result: Translated, services: Sequence[Service], *, one_host:
     for watcher in filter(watches_containers, undecided):
         if not any(watcher.name in group.services for group in groups):
             watcher.note(
-                f"{watcher.name} sees only the containers of its own host. If it needs those of this stack, set "
+                f"{watcher.name} sees only the containers of its own host. If it needs this stack's containers, set "
                 "`one_host: true` in the stack"
             )
 

@@ -178,7 +178,7 @@ def _entrypoint(service: Service, key: str, entrypoint: list[str]) -> None:
     elif service.keys.get("command"):
         service.keys[key] = service.keys.pop("command")
     else:
-        service.refuse(key, "is empty, and Swarm would run that of the image", "a `command` too")
+        service.refuse(key, "is empty, and Swarm would run the image's entrypoint", "a `command` too")
 
 
 def _environment(service: Service, key: str, variables: Mapping[str, str | None]) -> None:

@@ -75,7 +75,7 @@ class Firewall(Feature[FirewallSpec, Installed]):
         if seen.rules != hashlib.sha256(render_rules(spec).encode()).hexdigest():
             rules.append("its rules differ from the configuration")
         if seen.files != FILES_DIGEST:
-            rules.append("its script or units differ from those of this release")
+            rules.append("its script or units differ from this release's files")
         members = [] if digest(seen.member) == spec.peers else ["its members differ from the cluster's hosts"]
         return Plan(tuple(Difference("firewall", line) for line in (*rules, *members)), trial=bool(rules))
 

@@ -135,7 +135,9 @@ def _precedes_proxy_network(service: CheckedService, network: str) -> bool:
 def _check_reachable(service: CheckedService) -> None:
     stack, labels = service.stack, service_labels(service.settings)
     if "host" in (object_name(stack.name, "networks", name, stack.normal) for name in used_networks(service.settings)):
-        service.refuse(("networks",), "has the host's network, so it cannot join that of the proxy", "overlay networks")
+        service.refuse(
+            ("networks",), "has the host's network, so it cannot join the proxy's network", "overlay networks"
+        )
     if service.mode.endswith("-job") or is_scheduled(service.settings):
         service.refuse(_LABELS, "sends requests to a job", "a domain on a service that keeps running")
     if DOMAIN not in labels and not any(re.search(r"\.loadbalancer\.server\.(port|url)$", key) for key in labels):

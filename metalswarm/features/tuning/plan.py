@@ -54,7 +54,7 @@ class Tuning(Feature[HookSpec, Seen]):
 
     def plan(self, spec: HookSpec | None, seen: Seen) -> Plan:
         if seen.ran != (fingerprint(spec) if spec else ""):
-            return Plan((Difference("tuning", "the kernel settings are not those of the configuration"),))
+            return Plan((Difference("tuning", "the kernel settings differ from the configuration"),))
         values, files = (kernel_values(spec), lasting_files(spec)) if spec else ({}, {})
         found = [
             Difference(_name(path), seen.values[path], value)

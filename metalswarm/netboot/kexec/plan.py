@@ -160,7 +160,7 @@ def _refuse_machine(task: InstallTask, survey: Survey) -> None:
         rf"(?<!#)(?<!# )(Port |ListenStream=){survey.port}\b", task.user_data
     ):
         raise PlanRefused(
-            f"its sshd has port {survey.port}, and that of the new system would have {_SSH_PORT}",
+            f"its sshd has port {survey.port}, and the new system's sshd would have {_SSH_PORT}",
             next_step=f"let the pool's `user_data` write `Port {survey.port}` to /etc/ssh/sshd_config.d/port.conf. "
             "With SELinux, it must also label that port",
         )

@@ -84,5 +84,5 @@ def _describe_copies(
     for name, theirs in configs.items():
         keys = [key for key, value in config.items() if key.startswith(_OF_AN_ENVIRONMENT) and theirs.get(key) == value]
         if keys:
-            yield f"\nThese secrets are still the same as in {name}. Replace those that must not open {name}:"
+            yield f"\nThese secrets are still the same as in {name}. Replace each secret that must not open {name}:"
             yield from (f"  pulumi config set --secret {key} --stack {stack.name}" for key in keys)

@@ -108,8 +108,9 @@ class ProviderProcess:
         except SettingsError as error:
             self._is_outdated = True
             self.session.warn(
-                "the configuration and passwords of the last update are used, because those of today cannot be read: "
-                f"{error.problems[0]}\n  next: type `export PULUMI_RUN_PROGRAM=true` to use those of today"
+                "the configuration and passwords of the last update are used, because today's configuration "
+                f"cannot be read: {error.problems[0]}\n"
+                "  next: type `export PULUMI_RUN_PROGRAM=true` to use today's configuration"
             )
         else:
             # A stack can outlive its file.

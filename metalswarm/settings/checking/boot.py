@@ -192,7 +192,9 @@ def _check_others(path: Path, boot: BootModel, earlier: Mapping[Path, BootModel]
     """Add the problems between a boot service and those before it in the list."""
     for other, theirs in earlier.items():
         if (theirs.host, theirs.interface) == (boot.host, boot.interface):
-            problems.add((*path, "interface"), f"is that of {spell(other)}", "another one", value=boot.interface)
+            problems.add(
+                (*path, "interface"), f"is the interface of {spell(other)}", "another one", value=boot.interface
+            )
         for at, each in ((other, theirs), (path, boot)):
             if each.subnet is None and not (_takes_the_rest(each) and (boot.subnet or theirs.subnet)):
                 problems.add(
@@ -202,7 +204,7 @@ def _check_others(path: Path, boot: BootModel, earlier: Mapping[Path, BootModel]
             networks = [ipaddress.ip_network(each) for each in (theirs.subnet, boot.subnet)]
             if networks[0].overlaps(networks[1]):
                 problems.add(
-                    (*path, "subnet"), f"overlaps that of {spell(other)}", "another network", value=boot.subnet
+                    (*path, "subnet"), f"overlaps the subnet of {spell(other)}", "another network", value=boot.subnet
                 )
 
 

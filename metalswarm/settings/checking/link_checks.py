@@ -114,7 +114,7 @@ def _check_cards(path: Path, pool: PoolModel, network: HostNetworkModel, problem
         ids = {network.vlan: "the inventory's address"} if link is network else {}
         for name, vlan in link.vlans.items():
             if ids.setdefault(vlan.id, name) != name:
-                problems.add((*place, "vlans", name, "id"), f"is that of {ids[vlan.id]}", "another id", value=vlan.id)
+                problems.add((*place, "vlans", name, "id"), f"is the id of {ids[vlan.id]}", "another id", value=vlan.id)
             if (vlan.mtu or 0) > link.mtu:
                 what = "is above the MTU of the cards"
                 problems.add((*place, "vlans", name, "mtu"), what, f"at most {link.mtu}", value=vlan.mtu)
@@ -166,7 +166,9 @@ def _check_gateways(parts: list[Part], problems: Problems) -> None:
     for part in routers:
         place, gateway, subnet = (*part.path, "gateway"), str(part.model.gateway), part.model.subnet
         if part is not routers[0]:
-            problems.add(place, f"is a second default route, beside that of {routers[0].name}", "one", value=gateway)
+            problems.add(
+                place, f"is a second default route, beside the route of {routers[0].name}", "one", value=gateway
+            )
         elif subnet and not _may_route(gateway, subnet, on_link=part.model.on_link):
             problems.add(place, f"is not a host's address in {subnet}", INSIDE_OR_ON_LINK, value=gateway)
 
@@ -194,10 +196,10 @@ def _check_addresses(
         if is_usable and owners.setdefault(address, host) == host:
             continue
         if host in model.addresses:
-            what = f"is that of {owners[address]}" if is_usable else f"is not a host's address in {model.subnet}"
+            what = f"is the address of {owners[address]}" if is_usable else f"is not a host's address in {model.subnet}"
             problems.add((*part.path, "addresses", host), what, "a free address of `subnet`", value=address)
         else:
-            whose = f"that of {owners[address]}" if is_usable else "reserved"
+            whose = f"the address of {owners[address]}" if is_usable else "reserved"
             what = f"gives {host} the address {address}, which is {whose}"
             allowed = f"another network, or `addresses: {{{host}: ADDRESS}}` beside it"
             problems.add((*part.path, "subnet"), what, allowed, value=model.subnet)

@@ -71,7 +71,7 @@ def _of_addresses(part: Part, hosts: Sequence[HostSpec]) -> Iterator[tuple[str, 
         yield f"contains the inventory address of {inside.name}, which is on another interface", "another network"
     derived = (host for host in hosts if host.name not in part.model.addresses)
     if wrapped := [host for host in derived if _host_number(host) >= subnet.num_addresses]:
-        first, more = wrapped[0], f" (and those of {len(wrapped) - 1} more)" if len(wrapped) > 1 else ""
+        first, more = wrapped[0], f" (and the numbers of {len(wrapped) - 1} more)" if len(wrapped) > 1 else ""
         address = address_in(part.model, first.access)
         yield (
             f"is too small for the host number {_host_number(first)} of {first.name}{more}, which gets {address}",

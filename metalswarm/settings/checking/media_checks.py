@@ -31,7 +31,7 @@ def check_media_service(path: Path, boot: BootModel, earlier: Mapping[Path, Boot
     elif set(url) & set("?=#@"):
         problems.add(at, "has a query or a login, which some BMCs refuse", "a URL like http://10.9.1.2:8067")
     elif same := [other for other, theirs in earlier.items() if theirs.media_url == url]:
-        problems.add(at, f"is that of {spell(same[0])}", "another port or address", value=url)
+        problems.add(at, f"is the URL of {spell(same[0])}", "another port or address", value=url)
 
 
 def check_media_host(where: Path, facts: HostFacts, pool: PoolModel, intent: Intent, problems: Problems) -> None:

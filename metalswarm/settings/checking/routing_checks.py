@@ -109,7 +109,7 @@ class RoutingChecks:
     def _check_prefix(self, host: Access, own: IPv4Interface) -> None:
         if _is_reserved(host.address, own.network):
             what = f"makes the address of {host.host} a reserved one of {own.network}"
-            self.problems.add((*self.path, "prefix"), what, "that of its network", value=self.network.prefix)
+            self.problems.add((*self.path, "prefix"), what, "the prefix of its network", value=self.network.prefix)
         for path, part in self.parts.items():
             if part.subnet and own.network.overlaps(IPv4Network(part.subnet)):
                 what = f"overlaps the network of {host.host}'s inventory address ({own})"
@@ -134,7 +134,7 @@ class RoutingChecks:
 
     def _check_router(self, path: Path, router: str, own: IPv4Interface, interface: _Interface) -> None:
         if router == str(own.ip):
-            self.problems.add(path, "is the address of a host of this pool", "that of a router", value=router)
+            self.problems.add(path, "is the address of a host of this pool", "a router's address", value=router)
         elif _is_reserved(router, own.network):
             self.problems.add(path, f"is reserved in {own.network}", "the address of a router", value=router)
         elif ip_address(router) not in own.network and own.network.num_addresses > 1 and not interface.on_link:
@@ -179,7 +179,7 @@ class RoutingChecks:
         elif version == 6 and not ipv6:
             self.problems.add(path, "needs an IPv6 address on its interface", "`ipv6` beside it", value=route.via)
         elif ipv6 and any(address.startswith(f"{route.via}/") for address in ipv6.addresses.values()):
-            self.problems.add(path, "is the address of a host of this pool", "that of a router", value=route.via)
+            self.problems.add(path, "is the address of a host of this pool", "a router's address", value=route.via)
 
     def _check_dns(self) -> None:
         has_ipv6 = any(interface.ipv6 for interface in self._interfaces.values())
@@ -192,7 +192,7 @@ class RoutingChecks:
         sections = {(*path, "ipv6"): interface.ipv6 for path, interface in self._interfaces.items() if interface.ipv6}
         gateways = [(path, ipv6.gateway) for path, ipv6 in sections.items() if ipv6.gateway]
         for path, gateway in gateways[1:]:
-            what = f"is a second default route, beside that of {spell(gateways[0][0])}"
+            what = f"is a second default route, beside the route of {spell(gateways[0][0])}"
             self.problems.add((*path, "gateway"), what, "one", value=gateway)
         for path, ipv6 in sections.items():
             self._check_ipv6_addresses((*path, "addresses"), ipv6)
@@ -205,7 +205,9 @@ class RoutingChecks:
                 continue
             address = ipv6.addresses[name].partition("/")[0]
             if owner := "the gateway" if address == ipv6.gateway else self.owners.get(address):
-                self.problems.add((*path, name), f"is that of {owner}", "a free address", value=ipv6.addresses[name])
+                self.problems.add(
+                    (*path, name), f"is the address of {owner}", "a free address", value=ipv6.addresses[name]
+                )
             self.owners.setdefault(address, name)
 
 

@@ -100,7 +100,7 @@ def _unknown_arguments(one: Declared) -> list[str]:
         ]
     reserved = {Kind.SWARM_CLUSTER: ("swarm",), Kind.STACKENGINE: ("driver", "nodes")}.get(one.kind, ())
     return [
-        f"{one}: {key}: unknown argument; allowed: those in its documentation"
+        f"{one}: {key}: unknown argument; allowed: the arguments in its documentation"
         for key in reserved
         if key in one.arguments
     ]

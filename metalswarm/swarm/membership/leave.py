@@ -370,7 +370,7 @@ class _Leaver:
             silent.discard(name)
         if silent and local is not None and local.state is LocalState.ACTIVE:
             raise ClusterError(
-                f"is not removed: it is unknown whether its swarm is that of {cluster.name}",
+                f"is not removed: it is unknown whether its swarm belongs to {cluster.name}",
                 host=self.host,
                 seen=f"Consul has no record of the swarm, and Docker does not answer on {', '.join(sorted(silent))}",
                 next_step="run `metalswarm status`, which has the cure for the managers",

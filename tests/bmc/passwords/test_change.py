@@ -143,7 +143,7 @@ def test_where_neither_works_each_is_tried_once_and_never_again_unasked(either):
     either.bmc.set_password("nobody-knows")
     either.records.write(either.address, begun(spell(either.address), "old", "new", ""))
     for _ in range(4):
-        with pytest.raises(BmcError, match="neither the password of profile 'old' nor that of 'new'"):
+        with pytest.raises(BmcError, match="neither the password of profile 'old' nor the password of 'new'"):
             either.change()
         with pytest.raises(BmcError, match="was interrupted"):
             either.power()

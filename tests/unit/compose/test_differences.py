@@ -33,7 +33,7 @@ def warning(notes: tuple[str, ...]) -> str:
         (db("ports: ['${BIND:-127.0.0.1:80}:80']"), "a loopback port is open on each host"),
         (db("user: '${APP:?must be non-empty}'"), "hyphen in the message or default replaces the value of APP"),
         (db("user: '${COMPOSE_PROJECT_NAME:-a}'"), "COMPOSE_PROJECT_NAME has no value"),
-        (db("entrypoint: []"), "an empty entrypoint does not replace that of the image"),
+        (db("entrypoint: []"), "an empty entrypoint does not replace the image's entrypoint"),
         (DROPPED, "container_name, shm_size, tmpfs have no effect"),
         (ONE_SHOT, "migrate starts again each time it ends, because it is not a job"),
         (ONE_SHOT.replace(", restart: 'no'", ""), "migrate starts again"),

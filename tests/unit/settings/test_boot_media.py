@@ -32,7 +32,7 @@ def test_the_preview_names_the_url(tmp_path):
         ({"boot": BOOT | {"subnet": None}}, "method: media needs it"),
         ({"boot": WITH_URL | {"method": "pxe"}}, "has no effect with method: pxe"),
         ({"boot": BOOT | {"media_url": "https://proxy.example.net/?to=boot"}}, "has a query"),
-        ({"boot": [WITH_URL, WITH_URL | {"interface": "eno3", "subnet": "10.0.1.0/24"}]}, "is that of boot[0]"),
+        ({"boot": [WITH_URL, WITH_URL | {"interface": "eno3", "subnet": "10.0.1.0/24"}]}, "is the URL of boot[0]"),
         ({"host": HOST | {"bmc": "10.9.0.1"}}, "needs Redfish"),
         ({"host": HOST | {"bmc": "none"}}, "BMC"),
         ({"host": HOST | {"macs": []}}, "needs `macs`"),

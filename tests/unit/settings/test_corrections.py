@@ -165,4 +165,4 @@ def test_an_edit_beside_another_value_says_how_to_end_the_contradiction(tmp_path
     write_inventory(tmp_path)
     with pytest.raises(SettingsError, match="has another value where it is nested") as caught:
         load_fleet({**document(), key: value}, root=tmp_path, owner=OWNER)
-    assert f"replace the nested value by that of the line `{key}`, and remove this line" in caught.value.next_step
+    assert f"replace the nested value by the value of the line `{key}`, and remove this line" in caught.value.next_step

@@ -46,7 +46,7 @@ def test_a_number_that_netplan_has_quoted_is_no_change(tmp_path):
         ({"network": NETWORK, "system": "rocky-9"}, "is not supported with rocky-9; allowed: .*answer file"),
         ({"network": {"nics": {"count": 2}}}, "nics.count: does not fit `bond`"),
         ({"network": {"bond": "lacp", "nics": {"count": 1}}}, "nics.count: does not fit `bond`"),
-        ({"network": {"vlans": {"a": VLAN, "b": VLAN}}}, "b.id = 20: is that of a"),
+        ({"network": {"vlans": {"a": VLAN, "b": VLAN}}}, "b.id = 20: is the id of a"),
         ({"network": {"vlans": {"bond0": VLAN}}}, "is the name of another interface"),
         ({"network": {"vlans": {"a": VLAN | {"mtu": 9000}}}}, "is above the MTU of the cards"),
         ({"network": {"vlans": {"a": VLAN | {"subnet": "10.0.0.0/25"}}}}, "overlaps boot.subnet"),

@@ -67,10 +67,14 @@ def test_a_network_without_the_new_keys_has_the_inputs_and_the_document_of_earli
         (
             {"links": {"a": BACK | {"gateway": "10.5.0.1"}}},
             {},
-            "gives n1 the address 10.5.0.1, which is that of the gat",
+            "gives n1 the address 10.5.0.1, which is the address of the gat",
         ),
         ({"links": {"a": BACK | {"gateway": "10.5.0.99"}}, "vlans": {"b": PUBLIC}}, {}, "is a second default route"),
-        ({"links": {"a": BACK | {"addresses": {"n2": "10.5.0.1"}}}}, {}, "addresses.n2 = 10.5.0.1: is that of n1"),
+        (
+            {"links": {"a": BACK | {"addresses": {"n2": "10.5.0.1"}}}},
+            {},
+            "addresses.n2 = 10.5.0.1: is the address of n1",
+        ),
         ({"links": {"a": BACK | {"addresses": {"n2": "10.6.0.1"}}}}, {}, "is not a host's address in"),
         ({"links": {"a": BACK | {"addresses": {"m2": "10.5.0.9"}}}}, {}, "no such host in the inventory"),
         ({"nics": {"speed": "1Gb/s"}, "links": {"a": BACK | {"nics": {"speed": "25Gb/s"}}}}, {}, "is a minimum"),
@@ -94,7 +98,7 @@ def test_a_network_that_cannot_work_is_refused(tmp_path, network, edit, said):
 def test_a_host_does_not_get_the_address_of_a_bmc(tmp_path):
     bmc = fleet(tmp_path).hosts["n1"].bmc.address
     vlan = {"id": 30, "subnet": f"{bmc.rpartition('.')[0]}.0/24", "addresses": {"n2": bmc}}
-    with pytest.raises(SettingsError, match="is that of the BMC of n1"):
+    with pytest.raises(SettingsError, match="is the address of the BMC of n1"):
         fleet(tmp_path, network={"vlans": {"oob": vlan}})
 
 

@@ -108,7 +108,7 @@ def swarm_on(interface):
     [
         ({"vlans": {"a": {"id": 10, "subnet": "10.0.0.0/24"}}}, NO_SUBNET, "10.0.0.1 a second time.*`network.vlan`"),
         (TAGGED, {}, "boot.subnet 10.0.0.0/24 is untagged"),
-        ({"vlan": 20, "vlans": {"a": VLAN}}, NO_SUBNET, "id = 20: is that of the inventory's address"),
+        ({"vlan": 20, "vlans": {"a": VLAN}}, NO_SUBNET, "id = 20: is the id of the inventory's address"),
         (TAGGED | {"bond": "lacp"}, swarm_on("bond0"), "which has `vlan`; allowed: lan"),
         (TAGGED, swarm_on("vlan10"), "is not created by pool core; allowed: lan"),
         ({"gateway": "10.0.0.254"}, NO_SUBNET, "prefix: is missing, so n1 uses DHCP"),
@@ -140,7 +140,7 @@ def swarm_on(interface):
         ({"links": {"a": {"ipv6": IPV6, "vlans": {"b": VLAN}}}}, {}, "a.subnet: is missing"),
         ({"ipv6": {"addresses": {"n1": "2001:db8::2"}}}, {}, "with its prefix length"),
         ({"ipv6": {"addresses": {"n1": "2001:db8::2/64"}}}, {}, "addresses.n2: is missing"),
-        ({"ipv6": {"addresses": {"n1": "2001:db8::2/64", "n2": "2001:DB8:0::2/64"}}}, {}, "is that of n1"),
+        ({"ipv6": {"addresses": {"n1": "2001:db8::2/64", "n2": "2001:DB8:0::2/64"}}}, {}, "is the address of n1"),
         ({"ipv6": IPV6, "vlans": {"a": VLAN | {"ipv6": IPV6}}}, {}, "is a second default route"),
     ],
 )

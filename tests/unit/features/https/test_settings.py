@@ -96,7 +96,7 @@ services: {web: {image: nginx}, front: {image: nginx, deploy: {labels: {metalswa
         ([deploy("labels: {traefik.enable: 'true'}")], "lacks the container's port"),
         ([deploy(f"labels: {{{TRAEFIK}, traefik.http.routers.web.entryPoints: https}}")], "websecure (port 443)"),
         ([deploy(f"mode: replicated-job, labels: {{{TRAEFIK}}}")], "sends requests to a job"),
-        ([HOST_NETWORK + domain(more="networks: [a], ")], "cannot join that of the proxy"),
+        ([HOST_NETWORK + domain(more="networks: [a], ")], "cannot join the proxy's network"),
         ([domain(), INTERNAL], "would reach service a_web under the name web"),
     ],
 )
