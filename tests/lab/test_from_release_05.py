@@ -23,6 +23,12 @@ COVERS = ("metalswarm/compat", "metalswarm/compose", "metalswarm/deployment", "m
 
 ORDERED = "ordered.test"
 """Second domain of the site, whose certificate comes from the ACME server."""
+REPORT = {
+    "image": "busybox:1.37",
+    "command": "mktemp -p /runs",
+    "volumes": ["runs:/runs"],
+    "deploy": {"labels": {"metalswarm.schedule": "17 3 29 2 *"}, "placement": DB["deploy"]["placement"]},
+}
 
 
 def write_files_of_the_release(stack: LabStack) -> None:
@@ -34,16 +40,20 @@ def write_files_of_the_release(stack: LabStack) -> None:
     services["migrate"]["command"] = "true"
     services["db"] = DB | {"image": "busybox:1.37", "deploy": {"endpoint_mode": "dnsrr"}}
     services["web"]["deploy"]["labels"]["metalswarm.domain"] += f", {ORDERED}:8000"
-    schedule = {"metalswarm.schedule": "17 3 29 2 *"}
-    services["report"] = {"image": "busybox:1.37", "command": "true", "deploy": {"labels": schedule}}
-    file.write_text(yaml.safe_dump({"services": services, "volumes": {"data": {}}}))
+    services["report"] = REPORT
+    file.write_text(yaml.safe_dump({"services": services, "volumes": {"data": {}, "runs": {}}}))
     (context_of(stack) / ".env").write_text("TOKEN=made-up-for-this-test\n")
 
 
 def own_tasks(stack: LabStack) -> dict[str, str]:
     """Return the state of each task that the site's services have or had."""
-    tasks = stack.docker("/tasks", params={"filters": '{"label": ["com.docker.stack.namespace=shop"]}'})
+    tasks = stack.docker("/tasks", params={"filters": '{"service": ["shop_web", "shop_migrate", "shop_db"]}'})
     return {task["ID"]: task["Status"]["State"] for task in tasks}
+
+
+def scheduled_runs(stack: LabStack) -> list[str]:
+    """Return the file of each run. Swarm deletes the task of a run that has ended."""
+    return stack.ssh(WORKER, "find /var/lib/docker/volumes -path '*/shop_runs/_data/*'").split()
 
 
 def served(stack: LabStack) -> str:
@@ -88,12 +98,12 @@ def stack(lab, pebble: Pebble, webhook: Webhook, pulumi_bin: Path, compose_bin: 
 
 def test_the_upgrade_restarts_no_service_and_runs_no_job(stack: LabStack, pebble: Pebble, webhook: Webhook):
     stack.ssh(MANAGER, "docker service scale --detach shop_report=1")
-    settled = ["complete", "complete", "running", "running", "running"]
-    wait_for("the scheduled job has run", lambda: sorted(own_tasks(stack).values()) == settled, seconds=60)
+    wait_for("the scheduled job has run", lambda: bool(scheduled_runs(stack)), seconds=60)
     stack.ssh(WORKER, f"echo before >{DATA}/release")
     says(stack, "volume backup")
     time = stack.ssh(WORKER, f"date -u +%FT%TZ; echo after >{DATA}/release")
     before, orders, page = own_tasks(stack), pebble.orders, visit(stack.address(MANAGER), ORDERED, pebble.root)
+    assert sorted(before.values()) == ["complete", "running", "running", "running"]
     assert (orders, page.text) == (1, "1")
 
     use_checkout(stack)
@@ -104,6 +114,7 @@ def test_the_upgrade_restarts_no_service_and_runs_no_job(stack: LabStack, pebble
     says(stack, "status")
     assert set(stack.preview("--refresh").expect().changes) == {"same"}
     assert (own_tasks(stack), served(stack)) == (before, "1")
+    assert len(scheduled_runs(stack)) == 1
     assert (pebble.orders, visit(stack.address(MANAGER), ORDERED, pebble.root)) == (orders, page)
     (message,) = webhook.lines
     assert "test" in message
