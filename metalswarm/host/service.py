@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -108,22 +109,27 @@ systemctl "$1" -- "$2"
 {_SYNC_LINKS}
 """
 
-# Arguments: "yes" if a file has changed, units to enable, and each unit whose file may have changed.
+# Arguments: "yes" if a file has changed, units to enable, and each unit whose settings may have changed.
+# A reload costs as much as 25 commands. systemd needs none for a unit that it does not have in memory, unless systemd
+# itself has created the unit's links.
 _RELOAD = f"""
 changed=$1 enabled=$2
 shift 2
 if [ -n "$enabled" ]; then
-  systemctl enable --quiet --no-reload -- $enabled
+  SYSTEMCTL_INSTALL_CLIENT_SIDE=1 systemctl enable --quiet --no-reload -- $enabled
   {_SYNC_LINKS}
 fi
-if [ "$changed" = yes ] || systemctl show --property=NeedDaemonReload -- "$@" | grep -q yes; then
+in_memory=$([ -z "$changed" ] || systemctl list-units --all --plain --no-legend -- "$@")
+if [ -n "$in_memory" ] || systemctl show --property=NeedDaemonReload -- "$@" | grep -q yes; then
   systemctl daemon-reload
 fi
 """
+# A link to a target matters only at the next boot.
+_NEEDED_BY = re.compile(r"^(?:Wanted|Required)By=(\S+\.service)$", re.MULTILINE)
 
 
 def ensure_unit(ssh: Ssh, name: str, text: str) -> bool:
-    """Write /etc/systemd/system/`name` and reload systemd. Return True if the file changed.
+    """Write /etc/systemd/system/`name` and let systemd read it. Return True if the file changed.
 
     :param name: with its suffix; for a drop-in "docker.service.d/10-metalswarm.conf".
     """
@@ -133,7 +139,7 @@ def ensure_unit(ssh: Ssh, name: str, text: str) -> bool:
 def ensure_units(
     ssh: Ssh, units: Mapping[str, str], files: Sequence[File] = (), *, enabled: Sequence[str] = ()
 ) -> bool:
-    """Write units and other files, and reload systemd once. Return True if a unit changed.
+    """Write units and other files, and reload systemd at most once. Return True if a unit changed.
 
     :param units: texts by name, see :func:`ensure_unit`.
     :param enabled: names of changed units to enable in the same step.
@@ -142,7 +148,8 @@ def ensure_units(
     changed = ssh.write_all([*files, *written]) & {file.path for file in written}
     # An interrupted run may have written a file without reloading systemd.
     flags = ("yes", " ".join(enabled)) if changed else ("", "")
-    ssh.script(_RELOAD, *flags, *(name.split(".d/")[0] for name in units))
+    dependents = _NEEDED_BY.findall("\n".join(units.values()))
+    ssh.script(_RELOAD, *flags, *(name.split(".d/")[0] for name in units), *dependents)
     return bool(changed)
 
 

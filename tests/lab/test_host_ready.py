@@ -418,6 +418,25 @@ def test_a_service_is_started_restarted_and_removed(ctx: Context, ssh: Ssh) -> N
     assert service.observe_unit(ssh, "probe.service").load == "not-found"
 
 
+def test_only_a_unit_in_memory_needs_a_reload(ctx: Context, ssh: Ssh) -> None:
+    def reloads(name: str, seconds: int, wanted_by: str = "multi-user.target") -> bool:
+        show = ["systemctl", "show", "--value", "--property=UnitsLoadTimestampMonotonic"]
+        before, unit = ssh.run(show).stdout, f"[Service]\nExecStart=sleep {seconds}\n[Install]\nWantedBy={wanted_by}\n"
+        service.ensure_units(ssh, {name: unit}, enabled=[name])
+        service.ensure_active(ssh, name, deadline=ctx.run.deadline(30), restarted=True)
+        state = service.observe_unit(ssh, name)
+        assert (state.up, state.enabled, state.stale) == (True, True, False)
+        assert ssh.read(f"/proc/{state.main_pid}/cmdline").endswith(b"\0%d\0" % seconds)
+        return ssh.run(show).stdout != before
+
+    ssh.run(["systemctl", "daemon-reload"])
+    assert not reloads("first.service", 1000)
+    assert reloads("first.service", 1001)
+    assert reloads("second.service", 1000, wanted_by="first.service")
+    assert "second.service" in ssh.run(["systemctl", "show", "--property=Wants", "first.service"]).stdout
+    assert service.remove_unit(ssh, "first.service", "second.service", deadline=ctx.run.deadline(30))
+
+
 def test_a_service_that_fails_shows_its_journal(ctx: Context, ssh: Ssh) -> None:
     unit = "[Service]\nExecStart=/bin/sh -c 'echo the cause itself; exit 4'\n"
     service.ensure_unit(ssh, "probe.service", unit)
