@@ -119,7 +119,7 @@ if [ -n "$enabled" ]; then
   SYSTEMCTL_INSTALL_CLIENT_SIDE=1 systemctl enable --quiet --no-reload -- $enabled
   {_SYNC_LINKS}
 fi
-in_memory=$([ -z "$changed" ] || systemctl list-units --all --plain --no-legend -- "$@")
+in_memory=$([ -z "$changed" ] || systemctl list-units --all --plain --no-legend -- "$@" || echo unknown)
 if [ -n "$in_memory" ] || systemctl show --property=NeedDaemonReload -- "$@" | grep -q yes; then
   systemctl daemon-reload
 fi
