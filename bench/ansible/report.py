@@ -211,10 +211,11 @@ def summary(benchmarks: str) -> str:
     ratios = {row[0]: row[3] for row in reversed(rows) if len(row) == 4}
     peer = next(row[2] for row in rows if row[0] == "step")
     # Without `--refresh`, an update contacts hardly a host, while the playbook checks all of them.
-    first, refresh = (ratios[STEPS[name].title] for name in ("first", "refresh"))
+    measured = (ratios[STEPS[name].title] for name in ("first", "refresh"))
+    first, refresh = ("about" if ratio == "1.0" else f"{ratio} times" for ratio in measured)
     return (
-        f"{SUMMARY}{first} times as fast as {peer}. "
-        f"`pulumi up --refresh` checks all hosts {refresh} times as fast: [Benchmarks](docs/benchmarks.md)."
+        f"{SUMMARY}{first} as fast as {peer}. "
+        f"`pulumi up --refresh` checks all hosts {refresh} as fast: [Benchmarks](docs/benchmarks.md)."
     )
 
 
