@@ -45,7 +45,6 @@ MODULES = (
     "metalswarm.stackengine.node",
     "metalswarm.stackengine.ring",
     "metalswarm.swarm.contents",
-    "metalswarm.swarm.membership.drain",
     "metalswarm.swarm.membership.needed",
     "metalswarm.swarm.membership.gates",
     "metalswarm.swarm.network.ingress",
