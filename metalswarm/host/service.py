@@ -5,8 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from functools import partial
-from itertools import chain, repeat
 
 from metalswarm.advice import on_host
 from metalswarm.errors import HostError, HostFault, MetalError
@@ -224,7 +222,7 @@ def stop(ssh: Ssh, name: str, *, deadline: Deadline, disable: bool = True) -> bo
         ssh.script(_SET_ENABLED, "disable", name)
     if seen.active in ("inactive", "failed"):
         return False
-    states = _job(ssh, "stop", name)
+    states = _states(ssh, name, _job(ssh, "stop", name))
 
     def probe() -> bool | Pending:
         now = next(states)
@@ -245,8 +243,8 @@ exit "$status"
 """
 
 
-def _job(ssh: Ssh, verb: str, name: str) -> Iterator[UnitState]:
-    """Start, restart or stop a unit. Return its states: the first one is from that command, later ones are read."""
+def _job(ssh: Ssh, verb: str, name: str) -> UnitState:
+    """Start, restart or stop a unit, and return its state after that command."""
     done = ssh.script(_JOB, verb, name, check=False)
     state = parse_show(done.stdout)
     if done.rc not in (0, _LATE) and state.active not in ("activating", "failed"):
@@ -257,14 +255,22 @@ def _job(ssh: Ssh, verb: str, name: str) -> Iterator[UnitState]:
             tried=[f"systemctl {verb} {name}"],
             seen=done.stderr.strip() or f"status {done.rc}",
         )
-    return chain([state], map(partial(observe_unit, ssh), repeat(name)))
+    return state
 
 
-def _wait_active(ssh: Ssh, name: str, states: Iterator[UnitState], deadline: Deadline, data: str) -> None:
+def _states(ssh: Ssh, name: str, first: UnitState) -> Iterator[UnitState]:
+    """Yield the state that is already known, and then a new reading each time."""
+    yield first
+    while True:
+        yield observe_unit(ssh, name)
+
+
+def _wait_active(ssh: Ssh, name: str, first: UnitState, deadline: Deadline, data: str) -> None:
     """Wait until the unit is active.
 
     A crashing service is active for a moment. So one that does not notify systemd must keep its main process.
     """
+    states = _states(ssh, name, first)
     last: UnitState | None = None
     since = 0.0
 
