@@ -317,14 +317,17 @@ class Operator(EditSteps, ReplicatedSteps, SiteSteps):
         self.restore_volumes(*self._volumes(stack), kill=kill)
 
     def restore_as_advised(self, *names: str) -> None:
-        """Restore volumes. A refusal has the next advice."""
-        self.advice = self.restore_volumes(*names).partition("next: ")[2].strip()
+        """Restore volumes, with the time that a refusal proposes. Any other refusal has the next advice."""
+        output = self.restore_volumes(*names)
+        if proposed := re.search(r"next: to restore the newest backup .* use `--time (\S+)`", output):
+            output = self.restore_volumes(*names, time=proposed[1])
+        self.advice = output.partition("next: ")[2].strip()
 
-    def restore_volumes(self, *names: str, kill: str = "0") -> str:
+    def restore_volumes(self, *names: str, kill: str = "0", time: str = "latest") -> str:
         volumes, ledger = [*names], self.world.ledger
         before = {name: ledger.stored(name) & ledger.owed[name] for name in volumes}
         command = Command(actions=[Action(Verb.OUTAGE, "blue", "*_db")], restores=volumes)
-        output = self.simulation.run(partial(volume_backups.restore, volumes, "latest"), command, int(kill))
+        output = self.simulation.run(partial(volume_backups.restore, volumes, time), command, int(kill))
         self.drifted |= bool(int(kill))
         for name in (name for name in volumes if before[name] & ~ledger.stored(name)):
             ledger.report("a restore does not keep what it replaces", name)
