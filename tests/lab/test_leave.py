@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 
 import pytest
 
@@ -11,6 +10,7 @@ from lab.bmc.client import PowerAct
 from tests.engine.project import CHECKOUT
 from tests.lab.database import DB, VOLUME, database_stack
 from tests.lab.stack import IMAGE
+from tests.unit.docs.markdown import Document
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
@@ -21,8 +21,8 @@ HOSTS = ("n1", "n2", "n3")
 
 def from_page(start):
     """Return the one command in the page's text that begins like this."""
-    page = (CHECKOUT / "docs/operations/leave.md").read_text()
-    (command,) = {code for code in re.findall(r"`([^`]+)`", page) if code.startswith(start)}
+    path = CHECKOUT / "docs/operations/leave.md"
+    (command,) = {code for code in Document(path, path.read_text()).spans if code.startswith(start)}
     return command
 
 
