@@ -43,12 +43,23 @@ def restore_volumes(draft: Draft, volumes: Sequence[VolumeStatus], host: str) ->
 
 
 def replace_keeper(draft: Draft, old: str, joining: Sequence[str]) -> Iterator[str]:
-    """Give the backups that a host keeps to its successor, or else to another member."""
+    """Give the backups that a host keeps to its successor, or else to another member.
+
+    Right after the death of a leader, Swarm and Consul report faults of all members. A keeper needs neither.
+    """
     for cluster in draft.fleet.clusters.values():
         path = ("clusters", cluster.name, "backup", "volumes", "to")
         keepers = draft.more.get(path, cluster.backup.volumes.keepers if cluster.backup.volumes else ())
+        if old not in keepers:
+            continue
         members = (name for name in cluster.hosts if len(keepers) > 1 and not is_leaving(draft, name))
-        new = next((name for name in (*joining, *members) if name not in (*keepers, *draft.faulty)), "")
-        if old in keepers and new:
+        others = [name for name in (*joining, *members) if name not in keepers]
+        sound = [name for name in others if name not in draft.faulty]
+        if new := next(iter(sound or [name for name in others if name in draft.answering]), ""):
             draft.more[path] = [new if name == old else name for name in keepers]
             yield f"{cluster.name}: {new} keeps the volume backups instead of {old}, and copies the existing ones"
+        else:
+            yield (
+                f"{cluster.name}: no host can keep the volume backups instead of {old}, so some volumes may get no "
+                f"backups. Replace {old} in `backup.volumes.to` with another host"
+            )

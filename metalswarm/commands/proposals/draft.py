@@ -37,6 +37,7 @@ class Draft:
     :ivar intent: the same as the user has written them.
     :ivar servers: all hosts in pools, by name.
     :ivar faulty: hosts that no pool gets, because they do not answer or have another fault.
+    :ivar answering: hosts that are reachable and stay in service, whatever their cluster reports about them.
     :ivar hardware: state of each host's hardware health, as far as it was read.
     :ivar data: number of volumes and writable bind mounts on each host.
     :ivar floors: requirements of the pools for which `intent` does not have them.
@@ -53,6 +54,7 @@ class Draft:
     floors: Mapping[str, ReadyFloors] = field(default_factory=dict)
     pools: dict[str, list[str]] = field(init=False)
     more: dict[tuple[str, ...], Any] = field(default_factory=dict)
+    answering: Collection[str] = ()
 
     def __post_init__(self) -> None:
         self.pools = {name: list(pool.hosts) for name, pool in self.intent.pools.items() if pool}

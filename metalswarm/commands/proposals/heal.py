@@ -63,6 +63,7 @@ def heal(
     :raises PlanRefused: they cannot be replaced now.
     """
     draft.faulty = [name for name, host in found.hosts.items() if not host.good or name in named]
+    draft.answering = [name for name, host in found.hosts.items() if host.ready.good and name not in named]
     draft.hardware = {name: host.hardware.state for name, host in found.hosts.items()}
     if named:
         return _heal_named(draft, found, set(named), restores=restores, powered_off=powered_off)
