@@ -106,7 +106,7 @@ def test_the_swarms_root_is_rotated_once_and_every_node_takes_the_new_one(rack: 
     # The digest of the root is part of a token.
     assert not old & tokens(rack)
     labels = json.loads(rack.docker("n1", "info", "--format", "{{json .Swarm.Cluster.Spec.Labels}}"))
-    assert labels == {"metalswarm.join": "2", "metalswarm.ca": "2"}
+    assert labels == {"metalswarm.join": "2", "metalswarm.ca": "2", "metalswarm.mtu": "1500"}
 
 
 class Client(threading.Thread):
