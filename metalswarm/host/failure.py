@@ -45,6 +45,21 @@ journalctl --no-pager --output=cat --lines=1000 "_SYSTEMD_UNIT=$1"
 
 _FATAL = re.compile(r"^panic: |^fatal error: |level=fatal|failed to start|error starting|startup error", re.IGNORECASE)
 _WRONG = re.compile(r"error|fail|denied|invalid|cannot", re.IGNORECASE)
+_CONSUL_STARTS = "==> Starting Consul agent"
+_HAS_STARTED = re.compile(r"^.*(Consul agent running!|Daemon has completed initialization)", re.MULTILINE)
+
+
+def _since_last_good_start(journal: str) -> str:
+    """Drop the failures that are over. Their cure would set sound files aside."""
+    return journal[max((line.start() for line in _HAS_STARTED.finditer(journal)), default=0) :]
+
+
+def _until_raft_failure(journal: str) -> str:
+    """Drop Consul's latest starts if they failed only on the metadata that a failure of Raft has left empty."""
+    starts = journal.split(_CONSUL_STARTS)
+    while len(starts) > 1 and "error reading server metadata" in starts[-1]:
+        starts.pop()
+    return _CONSUL_STARTS.join(starts) if "Failed to start Raft: " in starts[-1] else journal
 
 
 def cause_of(journal: Sequence[str]) -> str:
@@ -147,6 +162,7 @@ def find_failure(ssh: Ssh, unit: str, data: str = "") -> Failure | None:
         return None
     if not state:
         return None
+    journal = _until_raft_failure(_since_last_good_start(journal))
     cause = cause_of(journal.splitlines())
     crash = journal[journal.rindex(cause) :] if cause.startswith("panic: ") else cause
     return Failure(unit, cause, cure_for(ssh.access.host, unit, crash, data) if data else "")

@@ -67,6 +67,42 @@ def test_a_damaged_file_ends_the_wait_with_its_cure(tmp_path: Path) -> None:
     assert "restore a backup" in refused.value.next_step
 
 
+START = "==> Starting Consul agent..."
+METADATA = '[ERROR] agent: startup error: error="error reading server metadata: unexpected end of JSON input"'
+
+
+@pytest.mark.parametrize(
+    ("journal", "cause", "moved"),
+    [
+        ([START, RAFT, START, METADATA, METADATA, START, METADATA], RAFT, "raft"),
+        (
+            [START, RAFT, START, "[INFO] agent: Consul agent running!", START, METADATA],
+            METADATA,
+            "server_metadata.json",
+        ),
+        ([METADATA, START, METADATA], METADATA, "server_metadata.json"),
+    ],
+    ids=["left by the failure", "after a good start", "alone"],
+)
+def test_empty_metadata_does_not_hide_a_damaged_log(tmp_path, journal, cause, moved):
+    failure = find_failure(host(tmp_path, "active\\nrunning\\n", journal).ssh, "consul.service", "/data")
+    assert failure.cause == cause
+    assert f"mv /data/{moved} " in failure.cure
+
+
+@pytest.mark.parametrize(
+    ("unit", "earlier", "started"),
+    [
+        ("consul.service", RAFT, "[INFO]  agent: Consul agent running!"),
+        ("docker.service", STATE, 'level=info msg="Daemon has completed initialization"'),
+    ],
+)
+def test_a_damage_that_was_repaired_is_not_the_cause_of_a_later_end(tmp_path, unit, earlier, started):
+    ended = host(tmp_path, "failed\\nfailed\\n", [earlier, started, "Caught signal"])
+    failure = find_failure(ended.ssh, unit, "/data")
+    assert (failure.cause, failure.cure) == ("Caught signal", "")
+
+
 def test_a_crash_is_told_by_its_first_line_and_cured_by_all_of_them(tmp_path: Path) -> None:
     failure = find_failure(host(tmp_path, "failed\\nfailed\\n", EMPTY_WAL).ssh, "consul.service", "/data")
     assert failure is not None
