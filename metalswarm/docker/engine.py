@@ -33,12 +33,12 @@ from metalswarm.docker.data import data_folder
 from metalswarm.docker.networks import changes_networks, refuse_cut_off
 from metalswarm.docker.package import RUNTIME_RULE, ensure_package, refuse_own_command, renew_runtime
 from metalswarm.docker.packet_filter import find_lost_rules, restore_forwarding
+from metalswarm.docker.records import erase_container_records, remove_stopped_tasks
 from metalswarm.docker.spec import RENEW_BEFORE_DAYS, TLS_PORT, EngineResult, EngineSpec
-from metalswarm.docker.store import CONTAINERD_ROOT, ImageStore, requested_store
+from metalswarm.docker.store import ImageStore, requested_store
 from metalswarm.errors import SILENT, HostError, HostFault, PlanRefused
 from metalswarm.host.address import refuse_wrong_address
 from metalswarm.host.data import record_data, refuse_lost_data
-from metalswarm.host.script import HostScript
 from metalswarm.host.service import (
     UNIT_FOLDER,
     ensure_active,
@@ -54,7 +54,7 @@ from metalswarm.pki.authority import BOTH, Authority, trusted, trusted_for_users
 from metalswarm.pki.certificates import CertificateResult, ensure_host_certificate, remove_host_certificate
 from metalswarm.settings.access import with_port
 from metalswarm.ssh.session import File, Ssh
-from metalswarm.wait import Deadline, Pending, Run, wait_until
+from metalswarm.wait import Deadline, Pending, wait_until
 
 __all__ = ["Started", "ensure_engine", "remove_engine", "restart_reasons"]
 
@@ -440,6 +440,7 @@ def remove_engine(ctx: Context, spec: EngineSpec) -> None:
         raise
     deadline = run.deadline(ctx.fleet.deadlines.engine)
     run.record(Action(Verb.STOP_ENGINE, spec.host))
+    remove_stopped_tasks(ssh)
     # The socket first, because it would start the service again.
     for unit in (paths.SOCKET, paths.UNIT):
         stop(ssh, unit, deadline=deadline)
@@ -459,20 +460,3 @@ def remove_engine(ctx: Context, spec: EngineSpec) -> None:
     else:
         ssh.remove(paths.WRITTEN)
     remove_host_certificate(ssh, TLS_DIRECTORY)
-
-
-_ERASE_RECORDS = HostScript.load(__package__, "container-records.sh")
-
-
-def erase_container_records(run: Run, ssh: Ssh, data_root: str) -> None:
-    """Delete the database of containerd after the engine has stopped, unless something on the host still needs it.
-
-    containerd has no command that erases the records of removed containers.
-    """
-    what = "cannot delete containerd's records of removed containers"
-    folders = data_folder(ssh, data_root).path, CONTAINERD_ROOT
-    if reason := _ERASE_RECORDS.run(ssh, *folders, what=what, timeout=180).strip():
-        run.progress(
-            f"{ssh.access.host}: containerd's meta.db in {CONTAINERD_ROOT} stays, because {reason}. It may have the "
-            "environment variables of removed containers; a reinstall erases it"
-        )

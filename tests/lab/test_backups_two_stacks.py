@@ -112,6 +112,8 @@ def test_a_destroyed_host_keeps_its_volume_and_images_but_no_copy_and_no_environ
     says(staging, "volume backup")
     staging.ssh("n3", f"test -d {HOME}/staging && grep -q {TOKEN} {DATABASE}")
     images = staging.ssh("n3", "docker images --quiet")
+    # Docker keeps such a container if it leaves the swarm right after the container has stopped.
+    staging.ssh("n3", f"docker create --label com.docker.swarm.task.id=ended --env TOKEN={TOKEN} {images}")
     staging.destroy().expect()
     assert staging.ssh("n3", f"ls -d {HOME}/staging {HOME}/.backup {DATA}/file", check=False) == f"{DATA}/file"
     assert staging.ssh("n3", f"grep -rls {TOKEN} /var/lib /etc /run /var/log", check=False) == ""
