@@ -12,6 +12,8 @@ from tests.lab.two_pools import two_pools
 
 REPOSITORY = "/var/lib/metalswarm-backup/repository"
 HOME = f"/var/lib/docker/volumes/{VOLUME}"
+LOCKED = "flock /run/metalswarm-backup.lock"
+"""Prefix of a command that must wait for a backup, because Docker runs nothing in a paused container."""
 PAUSED = "docker ps --quiet --filter status=paused"
 
 

@@ -9,7 +9,7 @@ import subprocess
 import pytest
 import yaml
 
-from tests.lab.backups import HOME, PAUSED, REPOSITORY, backup_stack, configure, latest, says, sftp_server
+from tests.lab.backups import HOME, LOCKED, PAUSED, REPOSITORY, backup_stack, configure, latest, says, sftp_server
 from tests.lab.database import DB, VOLUME, Database
 from tests.lab.fleets import reinstall
 from tests.lab.labs import small_lab
@@ -280,5 +280,5 @@ def test_the_volume_of_a_dead_manager_is_restored_although_no_host_can_replace_i
         stack.up(timeout=1200).expect()
         (volume,) = json.loads(says(stack, "status --json"))["volumes"]
         (host,) = volume["hosts"]
-        restored = stack.ssh(host, "docker exec $(docker ps -qf name=shop_db) cat /data/rows")
+        restored = stack.ssh(host, f"{LOCKED} docker exec $(docker ps -qf name=shop_db) cat /data/rows")
         assert [line.split() for line in restored.splitlines()[: len(rows)]] == rows

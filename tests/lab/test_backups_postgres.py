@@ -14,7 +14,7 @@ import pytest
 import yaml
 
 from lab.bmc.client import PowerAct
-from tests.lab.backups import HOME, backup_stack, configure, latest, says
+from tests.lab.backups import HOME, LOCKED, backup_stack, configure, latest, says
 from tests.lab.database import VOLUME, Database
 from tests.lab.floating import add_floating
 from tests.lab.labs import small_lab
@@ -24,7 +24,6 @@ from tests.waiting import wait_for
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
 COVERS = ("metalswarm/features/backups", "metalswarm/volumes", "metalswarm/commands/proposals")
 
-LOCKED = "flock /run/metalswarm-backup.lock"
 NUMBERS = itertools.count(1)
 
 
