@@ -46,6 +46,8 @@ journalctl --no-pager --output=cat --lines=1000 "_SYSTEMD_UNIT=$1"
 _FATAL = re.compile(r"^panic: |^fatal error: |level=fatal|failed to start|error starting|startup error", re.IGNORECASE)
 _WRONG = re.compile(r"error|fail|denied|invalid|cannot", re.IGNORECASE)
 _CONSUL_STARTS = "==> Starting Consul agent"
+_RAFT_FAILS = "Failed to start Raft: "
+_METADATA_FAILS = "error reading server metadata"
 _HAS_STARTED = re.compile(r"^.*(Consul agent running!|Daemon has completed initialization)", re.MULTILINE)
 
 
@@ -57,9 +59,9 @@ def _since_last_good_start(journal: str) -> str:
 def _until_raft_failure(journal: str) -> str:
     """Drop Consul's latest starts if they failed only on the metadata that a failure of Raft has left empty."""
     starts = journal.split(_CONSUL_STARTS)
-    while len(starts) > 1 and "error reading server metadata" in starts[-1]:
+    while len(starts) > 1 and _METADATA_FAILS in starts[-1]:
         starts.pop()
-    return _CONSUL_STARTS.join(starts) if "Failed to start Raft: " in starts[-1] else journal
+    return _CONSUL_STARTS.join(starts) if _RAFT_FAILS in starts[-1] else journal
 
 
 def cause_of(journal: Sequence[str]) -> str:
@@ -98,7 +100,7 @@ _RAFT = (
 # Sources: Consul 1.15.4 and 1.22.7 with damaged files; moby 20.10.24, 26.1 and 29: cmd/dockerd, daemon, volume and
 # libnetwork.
 _DAMAGES = (
-    _Damage("consul", r"Failed to start Raft: ", "{data}/raft", *_RAFT),
+    _Damage("consul", _RAFT_FAILS, "{data}/raft", *_RAFT),
     _Damage("consul", r"^panic: .*(freelist|page)", "{data}/raft", *_RAFT),
     _Damage("consul", r"^panic: (.*\n)+.*raft-wal\.Open", "{data}/raft", *_RAFT),
     _Damage(
@@ -107,7 +109,7 @@ _DAMAGES = (
         "{data}/server_metadata.json",
         "the server, which was off for longer than server_rejoin_age_max, joins again and gets the current data",
     ),
-    _Damage("consul", r"error reading server metadata", "{data}/server_metadata.json", "the agent writes it again"),
+    _Damage("consul", _METADATA_FAILS, "{data}/server_metadata.json", "the agent writes it again"),
     _Damage("consul", r"configure keyring: ", "{data}/serf", "the agent reads the key from its configuration"),
     _Damage(
         "docker",

@@ -9,7 +9,7 @@ import subprocess
 import pytest
 import yaml
 
-from tests.lab.backups import configure, says
+from tests.lab.backups import LOCKED, configure, says
 from tests.lab.database import IDLE, database_stack
 from tests.lab.stack import IMAGE
 from tests.waiting import wait_for
@@ -62,9 +62,8 @@ def db():
 
 
 def in_container(db, service, script):
-    """The lock waits for the timer, because Docker runs nothing in a paused container."""
     command = f"docker exec $(docker ps -qf name=shop_{service}) /bin/busybox sh -c '{script}'"
-    return db.stack.ssh(db.host(f"shop_{service}"), f"flock /run/metalswarm-backup.lock {command}")
+    return db.stack.ssh(db.host(f"shop_{service}"), f"{LOCKED} {command}")
 
 
 def write(db, text):
