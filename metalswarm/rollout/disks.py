@@ -139,7 +139,7 @@ def describe_disks(
     yield from _reinstalls(erased.again, wanted, killed)
     claimed = claimed or {}
     yield from _first_installs([name for name in erased.first if name not in claimed], wanted)
-    yield from _claimed_hosts(claimed, erased)
+    yield from _claimed_hosts(claimed, erased, wanted)
     yield from _repeated_installs(erased.repeated, begun)
     yield from _over_ssh(new, erased)
     yield from _from_media(new, erased)
@@ -170,14 +170,18 @@ def _first_installs(names: Collection[str], installs: Mapping[str, InstallSpec |
         yield _line(hosts, text, may=[Verb.INSTALL, *_POWER])
 
 
-def _claimed_hosts(claimed: Mapping[str, str], erased: Erased) -> Iterator[Line]:
+def _claimed_hosts(
+    claimed: Mapping[str, str], erased: Erased, installs: Mapping[str, InstallSpec | None]
+) -> Iterator[Line]:
     """Describe new hosts that may have another stack's ownership marker, which only the update can read."""
     for file in sorted({*claimed.values()}):
         hosts = [name for name in claimed if claimed[name] == file]
         refused = f"also claimed by {file}; the update REFUSES a host that runs a system of that stack"
         yield _line(hosts, refused)
-        if blank := [name for name in hosts if name in erased.first]:
-            text = "otherwise WILL BE INSTALLED, also if that stack has only switched it off; all data there is lost"
+        for install, blank in _by_install([name for name in hosts if name in erased.first], installs):
+            what = f" with {install}" if install else ""
+            also = "also if that stack has only switched it off"
+            text = f"otherwise WILL BE INSTALLED{what}, {also}; all data there is lost"
             yield _line(blank, text, may=[Verb.INSTALL, *_POWER])
 
 

@@ -46,7 +46,10 @@ def test_a_server_that_is_off_becomes_a_swarm_without_ipmi(pulumi_bin: Path) -> 
         done = stack.metalswarm("init", "--stack", "prod", "--inventory", INVENTORY, "--cluster", "blue")
         assert done.returncode == 0, done.stderr
 
-        written = yaml.safe_load((stack.project.folder / "Pulumi.prod.yaml").read_text())
+        # The settings move to the lab's stack. In two stack files, the server would be claimed twice.
+        prod = stack.project.folder / "Pulumi.prod.yaml"
+        written = yaml.safe_load(prod.read_text())
+        prod.unlink()
         settings = written["config"]["metalswarm:fleet"]
         settings |= {key: stack.fleet[key] for key in ("boot", "systems")}
         settings["deadlines"] = {**stack.fleet["deadlines"], "evict": 10}

@@ -87,6 +87,13 @@ def test_the_preview_names_the_disks_that_are_erased(tmp_path):
     assert f"n1, n2: WILL BE INSTALLED with debian-13 on {disks}" in lines(tmp_path, None, {"storage": STORAGE})
 
 
+def test_the_preview_also_names_the_disks_of_a_host_that_another_stack_claims(tmp_path, monkeypatch):
+    monkeypatch.setattr("metalswarm.runtime.provider.preview.find_claims", lambda *_: {"n2": "Pulumi.prod.yaml"})
+    said = lines(tmp_path, None, {"disk": {"kind": "ssd"}})
+    assert "n1: WILL BE INSTALLED with debian-13 on the only ssd disk; all data" in said
+    assert "n2: otherwise WILL BE INSTALLED with debian-13 on the only ssd disk, also if that stack" in said
+
+
 def test_other_storage_needs_a_reinstall(tmp_path):
     said = lines(tmp_path, {}, {"storage": STORAGE})
     assert "n1, n2: the disks stay as they are; increase `generation` to apply `storage`" in said
