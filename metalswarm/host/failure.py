@@ -147,7 +147,8 @@ def cure_for(host: str, unit: str, cause: str, data: str) -> str:
             path = damage.path.format(data=data)
             stopped = "docker.socket docker" if service == "docker" else service
             repair = "; ".join(filter(None, (f"mv {path} {path}.damaged", damage.also.format(data=data))))
-            steps = f"systemctl stop {stopped}; {repair}; systemctl reset-failed {service}"
+            # systemd may drop a stopped unit from its memory, and then reports an error for the reset.
+            steps = f"systemctl stop {stopped}; {repair}; systemctl reset-failed {service} 2>/dev/null || true"
             cure = f"run {on_host(host, f'{steps}; systemctl start {service}')} ({damage.effect})"
             return f"{cure}. {damage.more}" if damage.more else cure
     return ""

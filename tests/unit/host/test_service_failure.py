@@ -5,6 +5,8 @@ The lines are those of Consul 1.15.4 and 1.22.7, and dockerd 20.10 to 29 with th
 
 from __future__ import annotations
 
+import shlex
+import subprocess
 from collections.abc import Sequence
 from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
@@ -184,3 +186,13 @@ def test_an_empty_metadata_file_of_consul_is_set_aside():
     cause = 'agent: startup error: error="error reading server metadata: unexpected end of JSON input"'
     cure = cure_for("n3", "consul.service", cause, "/data")
     assert "mv /data/server_metadata.json /data/server_metadata.json.damaged" in cure
+
+
+def test_a_cure_works_after_systemd_has_dropped_the_stopped_unit(tmp_path):
+    (tmp_path / "raft").mkdir()
+    cure = cure_for("n3", "consul.service", "Failed to start Raft: invalid database", str(tmp_path))
+    command = shlex.split(cure.split("`")[1])[3]
+    systemctl = 'systemctl() { if [ $1 = reset-failed ]; then echo "not loaded" >&2; return 1; fi; echo $1; }'
+    done = subprocess.run(["sh", "-ec", f"{systemctl}; {command}"], capture_output=True, text=True, check=False)
+    assert (done.returncode, done.stdout.split(), done.stderr) == (0, ["stop", "start"], "")
+    assert [path.name for path in tmp_path.iterdir()] == ["raft.damaged"]
