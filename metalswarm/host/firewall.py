@@ -221,18 +221,23 @@ _OPEN = {
 
 def open_advice(seen: Filter, ports: Sequence[str], members: Collection[str], *, host: str, peer: str) -> str:
     """Return the advice that opens ports of a host for the members of its cluster."""
-    if not seen.managed and (command := open_command(seen, ports, members)):
+    by_hand = _open_by_hand(seen, ports, members, host=host, peer=peer)
+    if not seen.managed:
+        return by_hand
+    return (
+        f"run `pulumi up --refresh`, which repairs the firewall of {host}. If {peer} connects from an address that "
+        f"is not in the inventory, add it to `firewall.members` in the stack file. Otherwise, {by_hand}"
+    )
+
+
+def _open_by_hand(seen: Filter, ports: Sequence[str], members: Collection[str], *, host: str, peer: str) -> str:
+    """Return the advice for a filter that no update changes: the host's own, or else one in the network."""
+    if command := open_command(seen, ports, members):
         at_boot = ", and add these rules to the rules that the host loads at boot"
         return f"run {on_host(host, command)}{'' if seen.kind in ('firewalld', 'ufw') else at_boot}"
     numbered = ", ".join(port for port in ports if port != VRRP)
     traffic = " and ".join(filter(None, (numbered, *(f"IP protocol {id_}" for id_ in _protocols(ports).values()))))
-    between = f"open {traffic} in the network between {peer} and {host}, for members only"
-    if seen.managed:
-        return (
-            f"run `pulumi up --refresh`, which repairs the firewall of {host}. If {peer} connects from an address that "
-            f"is not in the inventory, add it to `firewall.members` in the stack file. Otherwise, {between}"
-        )
-    return between
+    return f"open {traffic} in the network between {peer} and {host}, for members only"
 
 
 class _SwarmAddresses(dict[str, str]):

@@ -166,9 +166,10 @@ def test_each_firewall_has_advice_for_vrrp(kind: str, rule: str) -> None:
 
 
 @pytest.mark.parametrize("kind", ["nft", "iptables", "ufw", "firewalld"])
-def test_a_host_with_the_firewall_of_the_configuration_gets_no_rules_by_hand(kind: str) -> None:
+def test_with_two_firewalls_the_update_comes_before_rules_by_hand(kind: str) -> None:
     advice = open_advice(Filter(kind, managed=True), PORTS, ["10.0.0.1"], host="n2", peer="n1")
     assert advice.startswith("run `pulumi up --refresh`")
+    assert advice.endswith("Otherwise, " + open_advice(Filter(kind), PORTS, ["10.0.0.1"], host="n2", peer="n1"))
 
 
 @pytest.mark.root
