@@ -53,7 +53,7 @@ def db(pulumi_bin):
         is_kept = (lab.spec.directory / "stack").exists()
         stack = backup_stack(lab, pulumi_bin)
         stack.fleet["clusters"]["blue"]["private_network"] = True
-        stack.fleet["deadlines"]["network"] = 30
+        stack.fleet["deadlines"]["network"] = 60
         stack.fleet["pools"] = {"core": {"cluster": "blue", "hosts": ["n1", "n2"]}}
         db = Database(stack)
         deploy = {"endpoint_mode": "dnsrr", "placement": {"constraints": ["node.role == worker"]}}
@@ -223,7 +223,8 @@ def test_a_reinstalled_host_returns_with_its_address(stack):
     stack.lab.host("n3").reset_counter()
     stack.fleet["hosts"] = {"n3": {"generation": 1}}
     with restarting_nothing(stack, "n1", "n4"):
-        stack.up(timeout=1200).expect()
+        outcome = stack.up(timeout=1200).expect()
+    assert not warnings(outcome, "former ones")
     assert (inner(stack, "n3"), stack.swarm_nodes()["n3"]["state"]) == (address, "ready")
 
 

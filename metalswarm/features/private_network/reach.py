@@ -45,7 +45,9 @@ def find_unreached(ctx: Context, ssh: Ssh) -> Shortfall | None:
     if host is None or host.cluster is None or not host.access.outer:
         return None
     others = [one.name for one in ctx.fleet.members(host.cluster) if one.name != host.name and was_ready(ctx, one)]
-    answers = in_parallel(lambda name: probe_from(ctx, name, ()), probe(ctx, ssh, others) or ())
+    # Each silent peer probes this host in turn. A peer behind NAT must open their tunnel itself. If it has a session
+    # with the host's former system, it renews that after 15 s of unanswered data, and otherwise only after minutes.
+    answers = in_parallel(lambda name: probe_from(ctx, name, [host.name]), probe(ctx, ssh, others) or ())
     if running := [name for name, answer in answers.items() if answer is not None]:
         return describe_unreached(ctx.fleet.clusters[host.cluster], host.name, running)
     return None

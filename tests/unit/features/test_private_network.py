@@ -17,7 +17,7 @@ from metalswarm.docker.spec import EngineSpec
 from metalswarm.errors import HostError, HostFault, PlanRefused, SettingsError
 from metalswarm.features.contract import Member
 from metalswarm.features.firewall.plan import FEATURE as FIREWALL
-from metalswarm.features.private_network import peers
+from metalswarm.features.private_network import peers, reach
 from metalswarm.features.private_network.files import SCRIPT, Survey
 from metalswarm.features.private_network.plan import FEATURE, objections
 from metalswarm.features.private_network.status import MeshStatus
@@ -224,6 +224,20 @@ def test_no_key_is_switched_until_all_hosts_have_the_new_ones(load, run):
     ctx, calls = run(new)
     peers.switch_keys(ctx, old, "blue")
     assert [verb for _, verb, _ in calls] == ["stage"] * 3 + ["switch"] * 3
+
+
+def test_a_silent_peer_sends_data_to_the_host_so_that_it_renews_their_session(load, run, monkeypatch):
+    ctx, _ = run(load())
+    probes = []
+
+    def probe(_, ssh, others):
+        probes.append((ssh.access.host, *others))
+        return ["c"] if ssh.access.host == "a" else [*others]
+
+    monkeypatch.setattr(reach, "probe", probe)
+    monkeypatch.setattr(reach, "was_ready", lambda *_: True)
+    assert "a cannot reach c " in reach.find_unreached(ctx, SimpleNamespace(access=ctx.access("a"))).seen
+    assert probes == [("a", "b", "c"), ("c", "a")]
 
 
 def test_a_host_that_is_cut_off_gets_one_line(load):
