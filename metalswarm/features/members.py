@@ -38,6 +38,7 @@ class MemberLists(ABC):
         self._former: Mapping[str, Member] = {}
         self._is_read = False
         self._leaving: dict[str, Member] = {}
+        self._departed: set[str] = set()
         self._sent: set[str] = set()
         self._admitted: dict[str, MetalError | None] = {}
 
@@ -77,6 +78,7 @@ class MemberLists(ABC):
     def dismiss(self, ctx: Context, cluster: str, host: str, warn: Callable[[str], None]) -> None:
         """Note that a host no longer needs its former place in a cluster. After the last one, tell the members."""
         with self._guard:
+            self._departed.add(host)
             if host not in self._leaving or self._leaving[host].cluster != cluster:
                 return
             del self._leaving[host]
@@ -108,6 +110,8 @@ class MemberLists(ABC):
         running = {name for name, host in fleet.hosts.items() if host.power is PowerState.ON}
         with self._guard:
             hosts = sorted((former & (running | self._leaving.keys())) | (wanted & self._sent))
+            # A host that is being reinstalled is silent or has a new key. It gets its list when it is ready again.
+            must_answer = running - (wanted & (self._departed - self._sent))
 
         def visit(host: str) -> str:
             facts = fleet.facts(host)
@@ -123,7 +127,8 @@ class MemberLists(ABC):
                     self._check(ctx, ssh)
                 self.send(ctx, ssh, cluster)
             except HostError as error:
-                return f"{error.brief}\n  next: when it answers, run `pulumi up --refresh`" if host in running else ""
+                if host in must_answer:
+                    return f"{error.brief}\n  next: when it answers, run `pulumi up --refresh`"
             return ""
 
         for host, why in in_parallel(visit, hosts).items():

@@ -75,6 +75,13 @@ def test_a_reinstalled_host_stays_a_member(update):
     assert not run.calls
 
 
+def test_a_host_that_is_being_reinstalled_misses_no_list(update):
+    run = update([1, 2, 3], [1, 2, 3], dead="n3")
+    run.dismiss(2, 3)
+    run.admit(2)
+    assert (run.warnings, run.lists["n1"]) == ([], {1, 2, 3})
+
+
 def test_members_that_miss_a_join_are_named(update):
     run = update([1, 2, 3], [1, 2, 3, 4], dead="n3", hosts={"n2": {"hold": "repair"}})
     run.admit(1, 4)
