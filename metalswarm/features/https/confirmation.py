@@ -56,7 +56,11 @@ class Confirmation:
             warn(f"{self._cluster.name}: no proxy runs, so nothing serves {', '.join(sorted(self._labels))}")
         for warning in routes.warnings():
             warn(warning)
-        return {name: self._undo(name, self._explain(fault), fault.kind) for name, fault in sorted(failures.items())}
+        found = {name: self._explain(fault) for name, fault in sorted(failures.items())}
+        problems = {name: self._undo(name, problem, failures[name].kind) for name, problem in found.items()}
+        if undone := [name for name in problems if problems[name] != found[name]]:
+            self._await_former_routes(undone)
+        return problems
 
     def _await_routes(self) -> Routes:
         run = self._ctx.run
@@ -123,6 +127,16 @@ class Confirmation:
             update_service(self._ctx, managers, name, lambda entry: _with_routing(entry, former))
             return replace(problem, what=f"{problem.what}. The service has its former Traefik labels again")
         return problem
+
+    def _await_former_routes(self, names: Collection[str]) -> None:
+        """Wait until Traefik has read what was undone. A fault that lasts is no new error: the release has failed."""
+
+        def probe() -> Pending | None:
+            faults = Routes(self._cluster.name, ask_proxies(self._ctx, self._cluster, names)).faults()
+            return Pending(faults[0].text, last=None) if faults else None
+
+        what = f"the proxies serve {', '.join(names)} again"
+        wait_until(what, probe, deadline=self._ctx.run.deadline(SHORT_PATIENCE))
 
     def _former_labels(self, name: str) -> Mapping[str, str]:
         return labels_of(self._before[name]) if name in self._before else {}

@@ -11,9 +11,10 @@ from metalswarm.advice import Problem
 from metalswarm.deployment import restore
 from metalswarm.deployment.release import Release
 from metalswarm.errors import ClusterError
+from metalswarm.features.https import confirmation as confirming
 from metalswarm.features.https import gate
 from metalswarm.features.https.confirmation import Confirmation
-from metalswarm.features.https.program.routes import CLOSED, REJECTED
+from metalswarm.features.https.program.routes import CLOSED, REJECTED, RouteFault, RouteReport
 from metalswarm.features.https.trial import Candidate, Trial
 from metalswarm.masking import keep_secrets
 from metalswarm.wait import Run
@@ -119,6 +120,24 @@ def test_new_containers_keep_their_port_if_only_a_router_is_rejected(kind, port)
     confirmation = Confirmation(swarm, "blue", swarm.probes(swarm), {}, {"shop_web": entry("shop:1", 80, "pause")})
     assert "has its former Traefik labels again" in confirmation._undo("shop_web", Problem("bad", ""), kind).what
     assert swarm.current["Spec"]["Labels"] == entry("shop:2", port)["Spec"]["Labels"]
+
+
+@pytest.mark.parametrize(("lag", "is_served"), [(2, True), (1000, False)])
+def test_a_failed_release_waits_a_while_until_the_proxy_has_read_the_former_labels(monkeypatch, lag, is_served):
+    old, new, answers, pauses = entry("shop:1"), entry("shop:1", 81), [], []
+    swarm = Swarm(new, Run(cancel=SimpleNamespace(wait=pauses.append), clock=lambda: sum(pauses)))
+    fault = RouteFault("shop_web", REJECTED, "Traefik rejects the router", "")
+
+    def ask_proxies(ctx, cluster, names):
+        if swarm.current["Spec"] == old["Spec"]:
+            answers.append(len(answers) >= lag)
+        return {"n1": RouteReport(faults=[] if any(answers) else [fault])}
+
+    monkeypatch.setattr(confirming, "ask_proxies", ask_proxies)
+    labels = {"shop_web": new["Spec"]["Labels"]}
+    problems = Confirmation(swarm, "blue", swarm.probes(swarm), labels, {"shop_web": old}).judge((), print)
+    assert "has its former Traefik labels again" in problems["shop_web"].what
+    assert answers[-1] == is_served
 
 
 @pytest.mark.parametrize(("removed", "judged", "asked"), [(0, (), []), (1, (), ["shop_web"]), (1, ["shop_web"], [])])
