@@ -20,6 +20,7 @@ from tests.lab.two_pools import (
     set_services,
     two_pools,
 )
+from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
 COVERS = (
@@ -49,7 +50,14 @@ def stack(pulumi_bin: Path) -> Iterator[LabStack]:
         create = "docker service create --detach --no-resolve-image --mode global --constraint node.role==worker"
         stack.ssh("n1", f"{create} --name crashing --restart-delay 1s {IDLE['image']} sh -c 'sleep 4; exit 1'")
         stack.ssh("n1", f"{create} --name rejected --mount type=bind,src=/none,dst=/none {IDLE['image']}")
+        # Until its first crash, a service counts as one that works.
+        wait_for("`crashing` has crashed on each worker", lambda: crashed_on(stack) == {*WORKERS}, interval=0.5)
         yield stack
+
+
+def crashed_on(stack: LabStack) -> set[str]:
+    tasks = stack.ssh("n1", "docker service ps --format '{{.Node}} {{.CurrentState}}' crashing")
+    return {task.split()[0] for task in tasks.splitlines() if " Failed " in task}
 
 
 def hide(folder: str) -> dict[str, object]:
