@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from metalswarm.providers import (
+    applied_settings,
     boot_device,
     consul_member,
     docker_engine,
@@ -78,8 +79,13 @@ class FleetPlan(fleet_plan.FleetPlanProvider):
     """Comes before all hosts, so only with this class does the plan ask the clusters of this world."""
 
 
+class AppliedSettings(applied_settings.AppliedSettingsProvider):
+    """Runs beside the first resources of hosts. Without this class, it could begin before this module is imported."""
+
+
 if "FAKE_PLAN" in os.environ:
     fleet_plan.FleetPlanProvider = FleetPlan
+applied_settings.AppliedSettingsProvider = AppliedSettings
 boot_device.BootDeviceProvider = BootDevice
 power.PowerProvider = Power
 host_ready.HostReadyProvider = HostReady

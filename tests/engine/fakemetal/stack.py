@@ -25,6 +25,6 @@ def create_stack(folder: Path, pulumi: Path, name: str = "dev", virtualenv: Path
     project.environment |= {
         "FAKE_METAL": str(folder),
         "PULUMI_CONTINUE_ON_ERROR": "true",
-        "PYTHONPATH": str(CHECKOUT),
+        "PYTHONPATH": f"{CHECKOUT}:{Path(__file__).with_name('offline')}",
     }
     return project.create(_ENTRY + (CHECKOUT / "__main__.py").read_text())
