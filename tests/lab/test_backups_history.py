@@ -82,6 +82,8 @@ def test_a_url_behind_a_proxy_gets_the_history_and_the_backups_of_the_timer(stac
         stack.ssh(host, f"echo http_proxy=http://{stack.address('n3')}:8401 >>/etc/environment")
     configure(stack, to=f"rest:http://{server}/")
     stack.up(timeout=1200).expect()
+    # If the timer began a run before the update, `start` only waits for that run, which has the former settings.
+    stack.ssh("n1", "systemctl start metalswarm-backup")
     stack.ssh("n1", f"systemctl start metalswarm-backup; test -e {HOME}/.backup/saved-{server}")
     assert first in times_on(stack, server)
     says(stack, "status")
