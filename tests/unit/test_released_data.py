@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from metalswarm.commands.cluster_backup.backup import check_snapshot, unseal
+from metalswarm.compat.releases import RELEASE
 from metalswarm.logs.update_log import read_logs
 from metalswarm.machine.records import HostRecords
 from metalswarm.settings.codec import decode
@@ -18,7 +19,8 @@ from metalswarm.settings.data_folder import DataFolder
 from metalswarm.volumes.records.known import Known
 
 RELEASED = Path(__file__).parents[1] / "released"
-OWNERS = {"70effa7": "team/prod", "0.3": "metalswarm/dev", "0.4": "metalswarm/dev", "0.5": "metalswarm/dev"}
+NUMBERED = sorted(path.name for path in RELEASED.glob("*.*"))
+OWNERS = {"70effa7": "team/prod", **dict.fromkeys(NUMBERED, "metalswarm/dev")}
 NOT_DEFAULT = {bool: True, int: 7, str: "text", list: ["text"], dict: {"cpus": 7}}
 
 each_release = pytest.mark.parametrize("release", OWNERS)
@@ -36,10 +38,22 @@ def read_as_json(data, host):
     return json.loads(json.dumps(asdict(HostRecords(data.records).read(host))))
 
 
+@pytest.mark.parametrize("release", [release for release in NUMBERED if release not in ("0.3", "0.4", "0.5")])
+def test_the_state_was_written_by_the_commit_of_its_release(release):
+    """Earlier states do not name their release."""
+    commit = json.loads((RELEASED / release / "surface.json").read_text())["commit"]
+    resources = json.loads((RELEASED / release / "dev.json").read_text())["deployment"]["resources"]
+    (written_by,) = {one["inputs"][RELEASE] for one in resources if RELEASE in one.get("inputs", {})}
+    assert written_by.startswith(f"{release}.")
+    assert f"+g{commit}" in written_by
+
+
 @each_release
 def test_host_records_and_update_logs_are_read_whole(data):
-    stored = json.loads((data.records / "n1.json").read_text())
-    assert read_as_json(data, "n1").items() >= stored.items()
+    records = list(data.records.glob("*.json"))
+    assert records
+    for record in records:
+        assert read_as_json(data, record.stem).items() >= json.loads(record.read_text()).items()
     (log,), (file,) = read_logs(data.updates), data.updates.iterdir()
     assert len([operation for operation in log if operation.ended]) == file.read_text().count('"begins"') > 5
 
