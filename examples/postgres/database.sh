@@ -57,17 +57,9 @@ ask() { curl --fail --silent --max-time 5 "http://127.0.0.1:8008/$1"; }
 
 streams() { ask "replica$1" | grep '"replication_state": "streaming"' >/dev/null; }
 
-# A primary that starts without any replica commits alone, even in strict mode. It must get no connections then.
-require_second_copy() {
-    names=$(psql --host /tmp --dbname postgres --no-align --tuples-only --command 'SHOW synchronous_standby_names')
-    [ -n "$names" ] || fail "this primary has no replica yet"
-}
-
 check() {
     if [ ! -e $READY ]; then
-        if ask primary >/dev/null; then
-            require_second_copy
-        elif ! { streams '?lag=1MB' && ask quorum >/dev/null; }; then
+        if ! { ask primary || { streams '?lag=1MB' && ask quorum; }; } >/dev/null; then
             fail "this replica has not caught up with a primary yet"
         fi
         touch $READY
@@ -90,7 +82,12 @@ check_proxy() {
 
 # Patroni calls this with a connection string, after it has created a new database cluster.
 create() {
+    # A primary that starts without replicas gets no synchronous_standby_names from Patroni, even in strict mode,
+    # and would commit alone. This default applies then. The replicas copy it with the data.
+    data=$(psql "$1" --no-align --tuples-only --command 'SHOW data_directory')
+    echo "synchronous_standby_names = 'ANY 1 (*)'" >>"$data/postgresql.base.conf"
     psql "$1" --set ON_ERROR_STOP=1 --set name="$DB_NAME" <<'SQL'
+SELECT pg_reload_conf();
 SELECT format('CREATE DATABASE %I', :'name') WHERE NOT EXISTS (SELECT FROM pg_database WHERE datname = :'name') \gexec
 SQL
 }

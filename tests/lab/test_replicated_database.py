@@ -134,8 +134,13 @@ def test_a_primary_that_restarts_without_replicas_accepts_no_write(site: Replica
     def waits_for_any_replica() -> bool:
         return "*" in site.database("psql -Atc 'SHOW synchronous_standby_names'", primary, check=False)
 
-    def refuses_to_serve() -> bool:
-        return "this primary has no replica yet" in stack.ssh(primary, f"docker inspect {site.container}", check=False)
+    def ask_directly(query: str) -> str:
+        return stack.ssh(primary, f'docker exec {site.container} psql --host /tmp -Atc "{query}"', check=False)
+
+    def commit_waits() -> bool:
+        return (
+            ask_directly("SELECT wait_event FROM pg_stat_activity WHERE query = 'CREATE TABLE alone ()'") == "SyncRep"
+        )
 
     for host in replicas:
         stack.ssh(host, f"docker pause {site.container}")
@@ -143,10 +148,15 @@ def test_a_primary_that_restarts_without_replicas_accepts_no_write(site: Replica
         wait_for("Patroni has given up both replicas", waits_for_any_replica, seconds=180, interval=2)
         alone = time.monotonic()
         stack.ssh(primary, f"docker kill {site.container}")
-        wait_for("the new primary refuses to serve", refuses_to_serve, seconds=180, interval=2)
+        wait_for("it is the primary again", lambda: ask_directly("SELECT pg_is_in_recovery()") == "f", seconds=180)
+        # Past the proxies, because they may or may not have kept the address of the killed container.
+        stack.ssh(primary, f"docker exec --detach {site.container} psql --host /tmp -c 'CREATE TABLE alone ()'")
+        wait_for("a commit waits for a replica", commit_waits, interval=1)
+        wait_for("the proxies reach the primary", waits_for_any_replica, seconds=180, interval=2)
         failed = len(writes.failed)
         wait_for("more writes have failed", lambda: len(writes.failed) > failed + 40, interval=1)
         assert not writes.since(alone)
+        assert commit_waits()
     finally:
         for host in replicas:
             stack.ssh(host, f"docker unpause {site.container}")
