@@ -4,6 +4,7 @@
 set -euo pipefail
 
 READY=/tmp/was-ready
+DATA=/var/lib/postgresql/data/patroni
 
 own_address() { hostname -i | cut -d ' ' -f 1; }
 
@@ -42,14 +43,23 @@ start() {
     exec flock --no-fork /var/lib/postgresql/data database run
 }
 
+# Patroni omits synchronous_standby_names on a primary that starts alone, even in strict mode, so it would commit alone.
+# PostgreSQL then uses the value in Patroni's base file. Make that value "wait for any one replica".
+require_second_copy() {
+    setting="synchronous_standby_names = 'ANY 1 (*)'"
+    file=$DATA/postgresql.base.conf
+    [ -e $file ] || file=$DATA/postgresql.conf  # Patroni makes this the base file at its first start
+    [ ! -e $file ] || grep -qxF "$setting" $file || echo "$setting" >>$file
+}
+
 # A copy from the primary gets its control file last. Patroni would wait for a person if that copy was interrupted.
 run() {
-    data=/var/lib/postgresql/data/patroni
-    if [ -e $data/backup_label ] && [ ! -e $data/global/pg_control ]; then
+    if [ -e $DATA/backup_label ] && [ ! -e $DATA/global/pg_control ]; then
         echo "removing an unfinished copy of the data" >&2
-        find $data -mindepth 1 -maxdepth 1 ! -name backup_label -exec rm -r {} +
-        rm $data/backup_label
+        find $DATA -mindepth 1 -maxdepth 1 ! -name backup_label -exec rm -r {} +
+        rm $DATA/backup_label
     fi
+    require_second_copy
     exec patroni /etc/database/patroni.yaml
 }
 
@@ -82,10 +92,7 @@ check_proxy() {
 
 # Patroni calls this with a connection string, after it has created a new database cluster.
 create() {
-    # A primary that starts without replicas gets no synchronous_standby_names from Patroni, even in strict mode,
-    # and would commit alone. This default applies then. The replicas copy it with the data.
-    data=$(psql "$1" --no-align --tuples-only --command 'SHOW data_directory')
-    echo "synchronous_standby_names = 'ANY 1 (*)'" >>"$data/postgresql.base.conf"
+    require_second_copy
     psql "$1" --set ON_ERROR_STOP=1 --set name="$DB_NAME" <<'SQL'
 SELECT pg_reload_conf();
 SELECT format('CREATE DATABASE %I', :'name') WHERE NOT EXISTS (SELECT FROM pg_database WHERE datname = :'name') \gexec

@@ -11,7 +11,7 @@ bootstrap:
     ttl: 20
     loop_wait: 2
     retry_timeout: 9
-    # A commit waits for one replica, also if none is left.
+    # A commit waits for one replica, also if none is left. See also `require_second_copy` in database.sh.
     synchronous_mode: quorum
     synchronous_mode_strict: true
     # Without Consul, the primary goes on while it reaches all replicas.

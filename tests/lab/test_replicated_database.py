@@ -138,9 +138,12 @@ def test_a_primary_that_restarts_without_replicas_accepts_no_write(site: Replica
         return stack.ssh(primary, f'docker exec {site.container} psql --host /tmp -Atc "{query}"', check=False)
 
     def commit_waits() -> bool:
-        return (
-            ask_directly("SELECT wait_event FROM pg_stat_activity WHERE query = 'CREATE TABLE alone ()'") == "SyncRep"
-        )
+        waiting = ask_directly("SELECT query FROM pg_stat_activity WHERE wait_event = 'SyncRep'")
+        return "CREATE TABLE alone" in waiting
+
+    def set_synchronous_commit(value: str) -> None:
+        site.database(f"ctl edit-config --force --pg synchronous_commit={value}", primary)
+        wait_for("the setting applies", lambda: ask_directly("SHOW synchronous_commit") == value, interval=1)
 
     for host in replicas:
         stack.ssh(host, f"docker pause {site.container}")
@@ -157,6 +160,15 @@ def test_a_primary_that_restarts_without_replicas_accepts_no_write(site: Replica
         wait_for("more writes have failed", lambda: len(writes.failed) > failed + 40, interval=1)
         assert not writes.since(alone)
         assert commit_waits()
+
+        # The manual's steps for writing with one copy.
+        set_synchronous_commit("local")
+        assert ask_directly("CREATE TABLE by_consent ()") == "CREATE TABLE"
+        cancel = "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
+        site.database(f'psql -c "{cancel}"', primary)
+        wait_for("no commit waits", lambda: not commit_waits(), interval=1)
+        writes.await_more()
+        set_synchronous_commit("on")
     finally:
         for host in replicas:
             stack.ssh(host, f"docker unpause {site.container}")
