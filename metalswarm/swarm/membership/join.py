@@ -48,11 +48,14 @@ from metalswarm.swarm.plan import (
 from metalswarm.swarm.redundancy.guard import ReplicaGuard
 from metalswarm.swarm.spec import NodeResult, NodeSpec, SwarmRecord, merged_labels
 from metalswarm.swarm.state import Local, Node, OwnEngine, View, observe_view, read_node
-from metalswarm.swarm.supervision.steady import read_steady_globals
+from metalswarm.swarm.supervision.steady import read_returning, read_steady_globals
 from metalswarm.swarm.tasks.placement import is_forced
 from metalswarm.wait import Deadline, Pending, wait_until
 
 __all__ = ["await_role", "ensure_node"]
+
+# By default, Swarm starts the successor of a failed task after 5 s.
+_RETURN_SECONDS = 15.0
 
 
 def await_role(own: OwnEngine, manager: DockerApi, node: str, role: Role, *, deadline: Deadline) -> bool:
@@ -385,7 +388,24 @@ class _Member:
         if not self._passes_consul_check():
             start_stopped(self.ctx, self.ssh)
             return Pending("Consul reports it as down, or does not list its swarm port")
+        if self.spec.known:
+            self._await_returning(manager, node.id)
         return NodeResult(local.swarm, node.id, self.spec.role, node.address, endpoint)
+
+    def _await_returning(self, manager: DockerApi, node: str) -> None:
+        """Give Swarm the time to replace the tasks that ended with the engine. A slow service is no fault of a node."""
+        patience = self.ctx.run.deadline(_RETURN_SECONDS)
+
+        def probe() -> bool | Pending:
+            names = ", ".join(read_returning(manager, node))
+            if names and patience.remaining > 0:
+                return Pending(f"Swarm is replacing tasks of {names}")
+            if names:
+                self.ctx.run.progress(f"{self.host}: going on while tasks of {names} still start")
+            return True
+
+        deadline = self.ctx.run.deadline(_RETURN_SECONDS + self.ctx.fleet.deadlines.swarm)
+        wait_until("its tasks run again", probe, deadline=deadline, host=self.host)
 
     def _apply(self, manager: DockerApi, node: Node, labels: Mapping[str, str]) -> None:
         """Give the node its labels and availability, after the services that it loses can do without it."""

@@ -11,9 +11,10 @@ from metalswarm.swarm.health.tasks import TaskHealth
 from metalswarm.swarm.tasks.listing import read_candidates, read_tasks, service_of
 from metalswarm.swarm.tasks.placement import Task
 from metalswarm.swarm.tasks.replicas import Replicas, count_replicas
+from metalswarm.swarm.tasks.restarts import is_periodic, is_returning
 from metalswarm.swarm.tasks.returning import is_global, restarted, steady_on
 
-__all__ = ["read_clock", "read_replicas", "read_steady", "read_steady_globals"]
+__all__ = ["read_clock", "read_replicas", "read_returning", "read_steady", "read_steady_globals"]
 
 
 def read_replicas(manager: DockerApi, node: str, health: TaskHealth | None = None) -> tuple[Replicas, ...]:
@@ -49,6 +50,18 @@ def read_steady_globals(manager: DockerApi) -> tuple[str, ...]:
     for task in tasks:
         by_node.setdefault(task.node, []).append(task)
     return tuple(sorted({id_ for node, own in by_node.items() if node for id_ in steady_on(own, node, now)}))
+
+
+def read_returning(manager: DockerApi, node: str) -> list[str]:
+    """Read the names of the services whose tasks Swarm is replacing, because the engine of a node has restarted."""
+    ids = {task.get("ServiceID") for task in manager.tasks(node) if task["Status"]["State"] == "failed"}
+    entries = [entry for entry in manager.services() if entry["ID"] in ids and not is_periodic(entry)] if ids else []
+    try:
+        return [entry["Spec"]["Name"] for entry in entries if is_returning(read_tasks(manager, [entry["ID"]]), node)]
+    except EngineRefused as error:
+        if error.status != 404:
+            raise
+        return read_returning(manager, node)  # one of them was removed meanwhile
 
 
 def _running_on(manager: DockerApi, node: str) -> tuple[list[Mapping[str, Any]], tuple[Task, ...]]:

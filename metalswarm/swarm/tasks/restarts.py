@@ -95,6 +95,17 @@ def last_return(tasks: Sequence[Task]) -> str:
     return max(returns, default="")
 
 
+def is_returning(tasks: Sequence[Task], node: str) -> bool:
+    """Return True if Swarm is still starting the successor of a task that ended with the engine of a node."""
+    for *earlier, newest in replica_histories(tasks):
+        if not earlier or earlier[-1].node != node or not _AFTER_REBOOT.search(earlier[-1].message):
+            continue
+        is_starting = newest.state not in ("running", "complete", "failed", "rejected")
+        if is_starting and newest.wanted in ("ready", "running") and "no suitable node" not in newest.message:
+            return True
+    return False
+
+
 def find_crash_loop(
     tasks: Sequence[Task], now: datetime, since: str, swarm: Collection[Sequence[Task]]
 ) -> CrashLoop | None:

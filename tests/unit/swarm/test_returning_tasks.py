@@ -1,0 +1,28 @@
+"""Tasks that Swarm replaces after a restart of their engine."""
+
+import pytest
+
+from metalswarm.swarm.tasks.placement import Task
+from metalswarm.swarm.tasks.restarts import is_returning
+
+GONE = "No such container: shop_data.1.8349nest7ffpl0obu1yt2us6j"
+
+
+@pytest.mark.parametrize(
+    ("node", "error", "state", "wanted", "message", "expected"),
+    [
+        ("n5", GONE, "ready", "ready", "", True),
+        ("n5", GONE, "starting", "running", "", True),
+        ("n5", GONE, "running", "running", "", False),
+        ("n5", GONE, "rejected", "ready", "No such image", False),
+        ("n5", GONE, "ready", "remove", "", False),
+        ("n5", GONE, "pending", "running", "no suitable node (scheduling constraints not satisfied)", False),
+        ("n5", "task: non-zero exit (1)", "ready", "ready", "", False),
+        ("n4", GONE, "ready", "ready", "", False),
+    ],
+)
+def test_only_a_starting_successor_is_awaited(node, error, state, wanted, message, expected):
+    old = Task("old", "data", 1, node, "failed", "shutdown", "2027-01-01T00:00:00", error)
+    new = Task("new", "data", 1, "n3", state, wanted, "2027-01-01T00:01:00", message)
+    assert is_returning([new, old], "n5") is expected
+    assert not is_returning([new], "n5")
