@@ -405,7 +405,10 @@ class _Member:
             return True
 
         deadline = self.ctx.run.deadline(_RETURN_SECONDS + self.ctx.fleet.deadlines.swarm)
-        wait_until("its tasks run again", probe, deadline=deadline, host=self.host)
+        try:
+            wait_until("its tasks run again", probe, deadline=deadline, host=self.host)
+        except PASSING_ERRORS as error:
+            self.ctx.run.progress(f"{self.host}: going on without a look at its tasks: {error.what}")
 
     def _apply(self, manager: DockerApi, node: Node, labels: Mapping[str, str]) -> None:
         """Give the node its labels and availability, after the services that it loses can do without it."""

@@ -8,7 +8,7 @@ from typing import Any
 
 from metalswarm.docker.api import DockerApi, EngineRefused
 from metalswarm.swarm.health.tasks import TaskHealth
-from metalswarm.swarm.tasks.listing import read_candidates, read_tasks, service_of
+from metalswarm.swarm.tasks.listing import group_tasks, read_candidates, read_tasks, service_of
 from metalswarm.swarm.tasks.placement import Task
 from metalswarm.swarm.tasks.replicas import Replicas, count_replicas
 from metalswarm.swarm.tasks.restarts import is_periodic, is_returning
@@ -57,11 +57,12 @@ def read_returning(manager: DockerApi, node: str) -> list[str]:
     ids = {task.get("ServiceID") for task in manager.tasks(node) if task["Status"]["State"] == "failed"}
     entries = [entry for entry in manager.services() if entry["ID"] in ids and not is_periodic(entry)] if ids else []
     try:
-        return [entry["Spec"]["Name"] for entry in entries if is_returning(read_tasks(manager, [entry["ID"]]), node)]
+        tasks = group_tasks(manager, [entry["ID"] for entry in entries]) if entries else {}
     except EngineRefused as error:
         if error.status != 404:
             raise
         return read_returning(manager, node)  # one of them was removed meanwhile
+    return [entry["Spec"]["Name"] for entry in entries if is_returning(tasks.get(entry["ID"], ()), node)]
 
 
 def _running_on(manager: DockerApi, node: str) -> tuple[list[Mapping[str, Any]], tuple[Task, ...]]:
