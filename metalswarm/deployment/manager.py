@@ -27,9 +27,15 @@ __all__ = ["deploy_stack", "forget_hand_image", "newest_manager", "roll_back", "
 
 _CONNECT_SECONDS = 8.0
 # Answers of managers that elect a leader, or that change the same service at the same time.
-_PASSING_SIGNS = ("out of sequence", "does not have a leader", "Unavailable", "DeadlineExceeded", "connection refused")
-# The swarm lists a node as a reachable manager for a moment before its promotion ends, and after its demotion began.
-_CHANGING_ROLE = "not a swarm manager"
+_PASSING_SIGNS = (
+    "out of sequence",
+    "does not have a leader",
+    "Unavailable",
+    "DeadlineExceeded",
+    "connection refused",
+    # The swarm lists a node as a reachable manager shortly before its promotion ends, and after its demotion began.
+    "not a swarm manager",
+)
 
 
 @dataclass(frozen=True)
@@ -73,7 +79,7 @@ def deploy_stack(ctx: Context, cluster: str, managers: Managers, stack: Deployme
             await_rollbacks(ctx, managers, [f"{stack.name}_{name}" for name in stack.document["services"]])
         manager = newest_manager(ctx, cluster, managers)
         answer = deploy_on(manager.ssh, stack, engine=manager.version, resolve=resolve, logins=logins)
-        if answer.status and any(sign in answer.errors for sign in (*_PASSING_SIGNS, _CHANGING_ROLE)):
+        if answer.status and any(sign in answer.errors for sign in _PASSING_SIGNS):
             return Pending(answer.errors)
         return (answer.errors or f"exit status {answer.status}") if answer.status else ""
 

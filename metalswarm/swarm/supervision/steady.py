@@ -8,7 +8,7 @@ from typing import Any
 
 from metalswarm.docker.api import DockerApi, EngineRefused
 from metalswarm.swarm.health.tasks import TaskHealth
-from metalswarm.swarm.tasks.listing import group_tasks, read_candidates, read_tasks, service_of
+from metalswarm.swarm.tasks.listing import read_candidates, read_tasks, service_of
 from metalswarm.swarm.tasks.placement import Task
 from metalswarm.swarm.tasks.replicas import Replicas, count_replicas
 from metalswarm.swarm.tasks.restarts import is_periodic, is_returning
@@ -22,7 +22,7 @@ def read_replicas(manager: DockerApi, node: str, health: TaskHealth | None = Non
 
     :param health: judges the replicas on other nodes. Without it, Swarm's state counts.
     """
-    entries, tasks = _running_on(manager, node)
+    entries, tasks = _services_on(manager, node, "running")
     if health:
         elsewhere = health.supervise(manager, [task for task in tasks if task.node != node])
         tasks = (*(task for task in tasks if task.node == node), *elsewhere)
@@ -36,7 +36,7 @@ def read_replicas(manager: DockerApi, node: str, health: TaskHealth | None = Non
 
 def read_steady(manager: DockerApi, node: str) -> frozenset[str]:
     """Read the IDs of the services that work on a node."""
-    _, tasks = _running_on(manager, node)
+    _, tasks = _services_on(manager, node, "running")
     return steady_on(tasks, node, read_clock(manager)) if tasks else frozenset()
 
 
@@ -54,27 +54,24 @@ def read_steady_globals(manager: DockerApi) -> tuple[str, ...]:
 
 def read_returning(manager: DockerApi, node: str) -> list[str]:
     """Read the names of the services whose tasks Swarm is replacing, because the engine of a node has restarted."""
-    ids = {task.get("ServiceID") for task in manager.tasks(node) if task["Status"]["State"] == "failed"}
-    entries = [entry for entry in manager.services() if entry["ID"] in ids and not is_periodic(entry)] if ids else []
-    try:
-        tasks = group_tasks(manager, [entry["ID"] for entry in entries]) if entries else {}
-    except EngineRefused as error:
-        if error.status != 404:
-            raise
-        return read_returning(manager, node)  # one of them was removed meanwhile
-    return [entry["Spec"]["Name"] for entry in entries if is_returning(tasks.get(entry["ID"], ()), node)]
+    entries, tasks = _services_on(manager, node, "failed")
+    return [
+        entry["Spec"]["Name"]
+        for entry in entries
+        if not is_periodic(entry) and is_returning([task for task in tasks if task.service == entry["ID"]], node)
+    ]
 
 
-def _running_on(manager: DockerApi, node: str) -> tuple[list[Mapping[str, Any]], tuple[Task, ...]]:
-    """Read the services that run on a node, and their tasks on all nodes."""
-    ids = {task.get("ServiceID") for task in manager.tasks(node) if task["Status"]["State"] == "running"}
+def _services_on(manager: DockerApi, node: str, state: str) -> tuple[list[Mapping[str, Any]], tuple[Task, ...]]:
+    """Read the services that have a task in this state on a node, and their tasks on all nodes."""
+    ids = {task.get("ServiceID") for task in manager.tasks(node) if task["Status"]["State"] == state}
     entries = [entry for entry in manager.services() if entry["ID"] in ids] if ids else []
     try:
         return entries, read_tasks(manager, [entry["ID"] for entry in entries])
     except EngineRefused as error:
         if error.status != 404:
             raise
-        return _running_on(manager, node)  # one of them was removed meanwhile
+        return _services_on(manager, node, state)  # one of them was removed meanwhile
 
 
 def read_clock(manager: DockerApi) -> datetime:
