@@ -310,6 +310,7 @@ class Ledger:
     def begin(self, command: Command) -> None:
         self.command, self.roamed = command, set()
         self._deleted_series = {volume: self.series(volume) for volume in sorted(self.deleted)}
+        self._erased_series = {(name, volume): self.series(volume) for name, volume in self.erased}
         self._members = [host for host in self._world.hosts.values() if host.swarm]
         self._noted = {name for name, host in self._world.hosts.items() if DRAINED_NOTE in host.files}
         self.watch()
@@ -354,6 +355,9 @@ class Ledger:
                 rows = self._world.hosts[name].rows(volume) | self.erased.get((name, volume), 0)
                 current = self._world.hosts[bound[volume]].volumes.get(volume, {}) if volume in bound else {}
                 self.give_up(volume, rows & ~current[DATA].rows if DATA in current else rows)
+            elif self._erased_series.get((name, volume)) not in (None, "", self.series(volume)):
+                # The present data has replaced a deleted copy. Its service keeps running, so no start has noted that.
+                self.give_up(volume, self.erased[name, volume] & ~self._world.hosts[name].rows(volume))
 
 
 def _is_promised(entry: dict | None) -> bool:

@@ -86,6 +86,20 @@ def test_the_older_copy_of_a_move_can_replace_the_new_data(start):
     assert (user.db()[0].name, rows(user) & before_move, user.advice) == ("n2", before_move, "")
 
 
+def test_the_present_data_can_be_chosen_over_the_older_copy_of_a_move(start):
+    user = start("small")
+    before_move = rows(user)
+    user.succeeds("avoid a; up")
+    user.play("prune-volume a; status")
+    present, container = rows(user), user.db()[1]
+    assert "To continue with the older copy on n2" in user.advice
+    assert "ITS DELETED DATA IS GIVEN UP" in "\n".join(user.succeeds("follow 2").report.lines)
+    user.succeeds("forget; up; status")
+    assert (rows(user) & present, user.db()[1], user.advice) == (present, container, "")
+    assert user.world.hosts["n2"].rows(VOLUME) & before_move == before_move
+    assert "n2" in [listed.copy.host for listed in user.simulation.list_volumes().copies]
+
+
 def test_a_pruned_pin_is_marked_again_and_its_directories_are_not_restored(user):
     pin, host = "docs_wiki.pinned", user.world.hosts[pin_wiki(user)]
     user.play("timers")
