@@ -16,7 +16,7 @@ from metalswarm.features.contract import FeatureChange
 from metalswarm.features.host import change_features
 from metalswarm.features.images.plan import FEATURE
 from metalswarm.features.watchdog.files import SCRIPT as WATCHDOG
-from metalswarm.swarm.image_supply.prefetch import ImageMissing, images_before_move
+from metalswarm.swarm.image_supply.prefetch import ImageMissing, image_before_move
 from tests.lab.fleets import Rack, reinstall_all, together
 from tests.lab.labs import small_lab, ssh
 from tests.lab.test_limited_registry import Registry, digest_of
@@ -168,7 +168,7 @@ def test_an_image_keeps_its_digest_between_the_stores_during_a_rate_limit(rack, 
     def move(source, target):
         rack.docker(target, "system", "prune", "--all", "--force")
         rack.want(HOSTS)
-        images_before_move(rack.ctx, [entry], node(source), node(target))
+        image_before_move(rack.ctx, entry, node(source), node(target), runs=True)
         assert rack.docker(target, "run", "--pull=never", "--network=none", image, "echo", "runs") == "runs"
 
     rack.docker("n1", "pull", image)

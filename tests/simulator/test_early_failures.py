@@ -235,3 +235,18 @@ def test_a_service_that_gives_up_its_data_finds_its_image() -> None:
     trace = last_update("fill others; registry-fails; avoid a; up; follow 2")
     assert "starts empty (limits.abandon)" in trace
     assert "shop_db starts\n" in trace
+
+
+def test_a_service_that_is_about_to_start_finds_its_image_after_a_move() -> None:
+    steps = "start small 777000464; by-hand a; registry-fails; avoid a; prune-volume a; follow 3; forget; up; status"
+    result = play(steps.split("; "))
+    trace = "\n".join(result.trace)
+    assert result.violation is None, trace
+    assert "db:1 from n2" in trace
+    assert trace.endswith("status: good")
+
+
+def test_the_volume_of_a_service_that_is_down_moves_without_its_image() -> None:
+    trace = last_update("replicas a 0; up; registry-fails; image a; replicas a 1; up; avoid a; up")
+    assert "cannot get the image db:2 of service shop_db; its volumes move, because it is down already" in trace
+    assert "volume shop_data of service shop_db moved here from n2" in trace

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -26,7 +26,7 @@ from metalswarm.swarm.tasks.placement import NodeCandidate, Task, fits, has_exit
 from metalswarm.swarm.tasks.returning import is_global
 from metalswarm.swarm.tasks.service_state import changed_at, spared_tasks
 
-__all__ = ["ImageMissing", "images_before_drain", "images_before_move", "images_before_update", "likely_nodes"]
+__all__ = ["ImageMissing", "image_before_move", "images_before_drain", "images_before_update", "likely_nodes"]
 
 # Hosts that get an image while its registry works. Each pull counts against the registry's rate limit.
 _FIRST = 3
@@ -110,20 +110,24 @@ def _refuse_failing_version(
         )
 
 
-def images_before_move(
-    ctx: Context, entries: Collection[Mapping[str, Any]], source: NodeCandidate, target: NodeCandidate
+def image_before_move(
+    ctx: Context, entry: Mapping[str, Any], source: NodeCandidate, target: NodeCandidate, *, runs: bool
 ) -> None:
-    """Give the images of services to the node to which their volumes will move.
+    """Give a service's image to the node to which its volumes will move.
 
-    :param entries: services that run on `source`, as the API lists them.
-    :raises ImageMissing: also with `on_stuck: force`, which is about drains.
+    :param entry: the service, as the API lists it.
+    :param runs: it runs on `source`. If it does not, its image may be the fault that this update corrects.
+    :raises ImageMissing: if it runs; also with `on_stuck: force`, which is about drains.
     """
-    for entry in entries:
-        try:
-            _Supply(ctx, entry, source).to([target])
-        except ImageMissing as error:
+    if service_of(entry).replicas == 0 and not runs:
+        return
+    try:
+        _Supply(ctx, entry, source).to([target])
+    except ImageMissing as error:
+        if runs:
             error.what = f"volumes not moved: {error.what}"
             raise
+        ctx.run.progress(f"{source.host}: warning: {error.what}; its volumes move, because it is down already")
 
 
 def images_before_update(ctx: Context, manager: DockerApi, entry: Mapping[str, Any], *, new_image: bool) -> None:

@@ -9,7 +9,7 @@ from metalswarm.compose.services.volumes import is_pin
 from metalswarm.context import Context
 from metalswarm.errors import PlanRefused
 from metalswarm.machine.fencing import refuse_running
-from metalswarm.swarm.image_supply.prefetch import images_before_move
+from metalswarm.swarm.image_supply.prefetch import image_before_move
 from metalswarm.volumes.backups.restorable import find_backups
 from metalswarm.volumes.decisions.doubts import Doubt, give_up, is_abandoned
 from metalswarm.volumes.decisions.locate import fall_back_choices, older_copies
@@ -293,8 +293,8 @@ def _supply_images(ctx: Context, seen: Seen, census: Census, group: Group, targe
     assert target.node is not None
     for host, volumes in _by_host(seen, group).items():
         if host != target.name and census.is_running(host) and (node := seen.node_of(host)):
-            running = [seen.entries[name] for name in seen.bound_to(volumes) if host in seen.running_on(name)]
-            images_before_move(ctx, running, node, target.node)
+            for name in seen.bound_to(volumes):
+                image_before_move(ctx, seen.entries[name], node, target.node, runs=host in seen.running_on(name))
 
 
 def _restore_obstacle(ctx: Context, census: Census, volumes: Sequence[str], target: str) -> str:
