@@ -39,7 +39,7 @@ def test_more_fixed_seeds(seed, count):
 def test_new_seeds(capsys):
     """Each change of the product draws other seeds, and a second run of the same code repeats a failure."""
     source = b"".join(path.read_bytes() for path in sorted((ROOT / "metalswarm").rglob("*.py")))
-    first_seed = zlib.crc32(source) * 400 + 75  # each hundred has other steps, and these seeds touch three
+    first_seed = zlib.crc32(source) * 100 + 75  # four hundreds in a row have other steps, and these seeds touch three
     with capsys.disabled():
         print(f"\n{SEEDS} {first_seed} to {first_seed + 149}")
     assert_histories_pass(first_seed, 150)
