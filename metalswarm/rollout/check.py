@@ -104,13 +104,15 @@ def await_tasks(
     missing: list[Missing] = []
 
     def failure(seen: str) -> Unhealthy:
+        is_slow = missing and not any(one.cause for one in missing)
+        longer = ". If a service only needs more time to start, raise `deadlines.swarm` there" if is_slow else ""
         force = f". To accept this, set `hosts.{host}.on_stuck: force` in the stack file"
         return Unhealthy(
             "does not run its services again after the change",
             host=host,
             # A container that crashes may be running at the deadline.
             seen="; ".join(map(str, missing)) or seen,
-            next_step=_advice(host) + force,
+            next_step=_advice(host) + longer + force,
         )
 
     def probe() -> bool | Pending:

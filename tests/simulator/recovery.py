@@ -17,6 +17,8 @@ _STEPS = {
     r"bring (?:back )?(n\d+)": [r"bring-back \1", "up refresh"],
     r"(n\d+) is (?:declared lost|on hold)[^:]*: undo that": [r"bring-back \1", "up refresh"],
     r"undo the (change|edit that)|change at most \d of them per update": ["revert", "up"],
+    r"^keep a majority of them unchanged": ["revert", "up"],
+    r"only needs more time to start": ["catch-up", "up"],
     r"(`placement`|constraint `.*`) of the service `db` in shop": ["place a any", "up"],
     r"(`placement`|constraint `.*`) of the service `db` in blog": ["place b any", "up"],
     r"remove `\S+` from `limits\.(\w+)`": [r"forget \1", "up"],

@@ -203,6 +203,9 @@ class Swarm:
                 "Role": "manager",
             }
             self.nodes[id_] = node
+        known = {entry["Spec"]["Name"] for entry in self.services.values()}
+        for container in (one for host in self.world.hosts.values() for one in host.containers.values()):
+            container.is_listed &= container.service in known  # the DNS has no service that the swarm lacks
         self.version = self.next()
 
     def hurry(self) -> None:

@@ -10,7 +10,7 @@ from metalswarm.volumes.updating import last_copies
 from metalswarm.volumes.updating.guard import before_erase
 from tests.simulator import test_guards
 from tests.simulator.histories import play
-from tests.simulator.replicated import SERVICE, VOLUME, healthy_hosts, replicated
+from tests.simulator.replicated import CLONE_SECONDS, SERVICE, VOLUME, healthy_hosts, replicated
 
 start = test_guards.start
 WORKERS = {"n2", "n3", "n4"}
@@ -370,3 +370,22 @@ def test_a_replica_that_moves_beside_a_bound_service_has_time_to_copy_its_data(s
     monkeypatch.setattr("metalswarm.rollout.drain.dependents_of", lambda *_: dependents)
     user.succeeds("reboot web; up")
     assert len(healthy_hosts(user.world)) == 3
+
+
+def test_without_the_label_a_slow_replica_needs_a_longer_deadline(user):
+    user.fails("minimum 0; reinstall n4; up")
+    (error,) = user.outcome.errors
+    assert error.seen == f"{SERVICE}: not running yet"
+    assert "only needs more time to start, raise `deadlines.swarm`" in error.next_step
+    user.simulation.fleet.setdefault("deadlines", {})["swarm"] = CLONE_SECONDS
+    user.succeeds("up")
+    assert healthy_hosts(user.world) == WORKERS
+    assert user.simulation.status().good
+
+
+def test_a_host_that_a_restored_swarm_does_not_know_joins_again_with_its_copy(user):
+    user.succeeds("add; up")
+    rows = user.world.hosts["n5"].rows(VOLUME)
+    user.play("restore; recover")
+    assert healthy_hosts(user.world) == {*WORKERS, "n5"}
+    assert rows == user.world.hosts["n5"].rows(VOLUME) & rows != 0

@@ -45,7 +45,8 @@ def check_replaceable(record: Record, now: Review, volumes: Collection[str]) -> 
 def _check_answers(now: Review, name: str) -> None:
     host = now.seen.bindings[name].host
     if not now.census.is_running(host):
-        raise _refusal(name, f"is on {host}, which does not answer", f"bring it back; or run `metalswarm heal {host}`")
+        cure = f"bring {host} back; or run `metalswarm heal {host}`"
+        raise _refusal(name, f"is on {host}, which does not answer", cure)
 
 
 def _check_writers(record: Record, seen: Seen, name: str, stopping: Collection[str]) -> None:
