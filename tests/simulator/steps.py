@@ -253,7 +253,8 @@ class Operator(EditSteps, ReplicatedSteps, SiteSteps):
         invariants.check_errors(self.simulation, outcome)
         if outcome.errors and not (outcome.stopped or self.drifted):
             invariants.check_remains(self.simulation, incoming)
-        if "update DockerStacks blue" in outcome.operations or outcome.ok or outcome.stopped:
+        has_tried = {"create DockerStacks blue", "update DockerStacks blue"} & {*outcome.operations}
+        if has_tried or outcome.ok or outcome.stopped:
             self._tried = {} if outcome.stopped else copy.deepcopy(self.simulation.stacks)
         else:  # the revert of a refused edit needs no deployment
             self._tried = self._tried | {

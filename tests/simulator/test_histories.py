@@ -289,3 +289,10 @@ def test_the_advice_cures_a_deleted_volume(steps):
     result = play(steps.split("; "))
     assert result.violation is None, "\n".join(result.trace)
     assert result.trace[-1].endswith("status: good")
+
+
+def test_a_stack_that_is_reverted_after_a_lost_state_is_applied():
+    steps = "start small 164907266634; version; up; version; up die=2:@a; hold @a evict; lose-state; up; revert; up"
+    result = play([*steps.split("; "), "status", "recover"])
+    assert result.violation is None, "\n".join(result.trace)
+    assert result.trace[-1].endswith("status: good")
