@@ -86,6 +86,19 @@ def test_the_older_copy_of_a_move_can_replace_the_new_data(start):
     assert (user.db()[0].name, rows(user) & before_move, user.advice) == ("n2", before_move, "")
 
 
+@pytest.mark.parametrize("edit", ["availability n3 drain", "label n3", "remove n3", "reinstall n3"])
+def test_an_older_copy_moves_on_if_its_host_no_longer_fits_the_service(start, edit):
+    user = start("small")
+    before_move = rows(user)
+    user.succeeds("label n2; up")
+    assert user.db()[0].name == "n3"
+    user.fails(f"prune-volume a; cut n3; {edit}; up")
+    user.play("repair")
+    user.simulation.fleet["limits"] |= {"abandon": [f"n3/{VOLUME}"], "fall_back": [f"n2/{VOLUME}"]}
+    user.succeeds("up; status")
+    assert (user.db()[0].name, rows(user) & before_move, user.advice) == ("n4", before_move, "")
+
+
 def test_the_present_data_can_be_chosen_over_the_older_copy_of_a_move(start):
     user = start("small")
     before_move = rows(user)

@@ -202,7 +202,8 @@ def cause_of(tasks: Iterable[Task], *, overcome: bool = False) -> str:
         elif place_of(task) not in started and task.message:
             recent.append(task)
     failed = [task for task in recent if task.state in ("rejected", "failed")]
-    unable = [task for task in failed if not has_exited(task)]
+    # Source: swarmkit, constraint_enforcer.go. The successor of such a task says why no other node takes it.
+    unable = [task for task in failed if not (has_exited(task) or "no longer meets constraints" in task.message)]
     unplaced = [task for task in recent if task.state in UNPLACED]
     # A rejected task holds its port for a moment. So its successor reports a conflict, which is not the cause.
     return next((task.message for task in (*unable, *unplaced, *failed)), "")

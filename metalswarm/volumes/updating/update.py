@@ -368,6 +368,7 @@ class ClusterVolumes:
             now = self._bind(hosts=[host])
             refuse(ctx, [*dict.fromkeys((*now.doubts_about(host), *roaming(now, host)))])
             here = {name for name, one in now.seen.bindings.items() if one.host == host}
+            here |= self._notes.taken_from.get((self._cluster, host), set())
             groups = [group for group in (self._groups(now.seen) if here else ()) if here & {*group.volumes}]
             if leaving:
                 before_departure(record, now, groups, host)

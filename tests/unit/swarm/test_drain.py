@@ -119,6 +119,12 @@ def test_an_error_that_a_service_has_overcome_is_no_cause() -> None:
     assert cause_of([old, runs], overcome=True) == "No such image: shop:2", "for example after a rollback"
 
 
+def test_the_successor_of_a_displaced_task_has_the_cause() -> None:
+    displaced = replace(OLD, state="rejected", message="assigned node no longer meets constraints", created="1")
+    assert cause_of([displaced, replace(PENDING, created="2")]) == NO_PLACE
+    assert cause_of([displaced]) == displaced.message
+
+
 @pytest.mark.parametrize(
     ("own", "pool", "cluster", "remembered", "policy"),
     [
