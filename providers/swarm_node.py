@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 import pulumi
@@ -76,7 +77,8 @@ class SwarmNodeProvider(HostResource):
         with turn, returning_on_failure(ctx, spec.access, spec.cluster):
             if drains:
                 leave_service(ctx, spec.access, spec.cluster)
-            report = ensure_node(ctx, spec, record, disrupt=disrupt)
+            before_edit = None if known else partial(volumes.refit_found, spec.host)
+            report = ensure_node(ctx, spec, record, disrupt=disrupt, before_edit=before_edit)
         enter_service(ctx, spec.access, spec.cluster)
         if before.get("role") == "manager":
             finish_demotion(ctx, spec.access, spec.cluster)

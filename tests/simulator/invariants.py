@@ -200,7 +200,7 @@ def check_errors(simulation: Simulation, outcome: Outcome) -> None:
     """An error about several copies of a volume leaves the choice to the user."""
     for error in outcome.errors:
         offers = [{*re.findall(r"n\d+/\w+", one)} for one in re.findall(r"`limits\.abandon: ([^`]*)`", error.next_step)]
-        if not offers or "copies" not in error.what:
+        if not offers or "copies" not in error.what.replace("one of its last copies", ""):
             continue
         for entry in sorted(set.intersection(*offers) - {*simulation.fleet["limits"].get("abandon", ())}):
             name, _, volume = entry.partition("/")

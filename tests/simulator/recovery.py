@@ -18,6 +18,7 @@ _STEPS = {
     r"(n\d+) is (?:declared lost|on hold)[^:]*: undo that": [r"bring-back \1", "up refresh"],
     r"undo the (change|edit that)|change at most \d of them per update": ["revert", "up"],
     r"^keep a majority of them unchanged": ["revert", "up"],
+    r"^run the same command again: after each leader election": ["up"],
     r"only needs more time to start": ["catch-up", "up"],
     r"(`placement`|constraint `.*`) of the service `db` in shop": ["place a any", "up"],
     r"(`placement`|constraint `.*`) of the service `db` in blog": ["place b any", "up"],

@@ -296,3 +296,30 @@ def test_a_stack_that_is_reverted_after_a_lost_state_is_applied():
     result = play([*steps.split("; "), "status", "recover"])
     assert result.violation is None, "\n".join(result.trace)
     assert result.trace[-1].endswith("status: good")
+
+
+@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize(
+    "edits",
+    ["large; remove n4; up; label n5; place a any; place b any", "small; label @a", "small; availability @a drain"],
+)
+def test_volumes_are_placed_before_a_node_is_edited_after_a_lost_state(edits, seed):
+    shape, *steps = edits.split("; ")
+    result = play([f"start {shape} {seed}", *steps, "lose-state", "up", "status"])
+    trace = "\n".join(result.trace)
+    assert result.violation is None, trace
+    assert trace.endswith("status: good")
+    assert trace.rpartition("\nup\n")[2].count("shop_db has stopped") == ("place a any" not in steps)
+
+
+@pytest.mark.parametrize(
+    "steps",
+    [
+        "start small 888000357; replicated; reinstall @a; up; restore; reinstall n2; up; recover",
+        "start mixed 888000532; by-hand a; avoid b; up; patch core; die n3; heal n3; recover",
+    ],
+)
+def test_the_advice_of_a_failed_update_leads_to_a_green_status(steps):
+    result = play(steps.split("; "))
+    assert result.violation is None, "\n".join(result.trace)
+    assert result.trace[-1].endswith("status: good")

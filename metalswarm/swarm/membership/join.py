@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 
@@ -102,9 +102,12 @@ def await_role(own: OwnEngine, manager: DockerApi, node: str, role: Role, *, dea
 
 _Manager = tuple[DockerApi, View] | None
 _Look = tuple[BirthRecord | None, Local, _Manager]
+_BeforeEdit = Callable[[str], None] | None
 
 
-def ensure_node(ctx: Context, spec: NodeSpec, record: SwarmRecord, *, disrupt: Disrupt = at_once) -> NodeResult:
+def ensure_node(
+    ctx: Context, spec: NodeSpec, record: SwarmRecord, *, disrupt: Disrupt = at_once, before_edit: _BeforeEdit = None
+) -> NodeResult:
     """Make the host a ready node of its cluster's swarm, with its role, labels and availability.
 
     Idempotent, also after a crash. Managers of a cluster are changed one at a time, and workers in parallel. Managers
@@ -113,18 +116,19 @@ def ensure_node(ctx: Context, spec: NodeSpec, record: SwarmRecord, *, disrupt: D
 
     :param record: record of the swarm in Consul, which decides the host that initializes it.
     :param disrupt: entered before a node with another address leaves.
+    :param before_edit: called with the swarm's ID before a node that has labels gets other ones, or is drained.
     :raises HostError: the engine's data is gone.
     :raises ClusterError: not in time; has the missing condition.
     :raises PlanRefused: the host is in another swarm, or its host name is wrong.
     """
-    return _Member(ctx, spec, record).ensure(disrupt)
+    return _Member(ctx, spec, record, before_edit).ensure(disrupt)
 
 
 class _Member:
     """One call of :func:`ensure_node`."""
 
-    def __init__(self, ctx: Context, spec: NodeSpec, record: SwarmRecord) -> None:
-        self.ctx, self.spec, self.record = ctx, spec, record
+    def __init__(self, ctx: Context, spec: NodeSpec, record: SwarmRecord, before_edit: _BeforeEdit = None) -> None:
+        self.ctx, self.spec, self.record, self.before_edit = ctx, spec, record, before_edit
         self.host = spec.host
         self.ssh = ctx.ssh.connect(spec.access, deadline=ctx.run.deadline(ctx.fleet.deadlines.ssh))
         self.managers = ReachableManagers(ctx, spec.cluster, host=spec.host, access=spec.access, peers=spec.peers)
@@ -375,8 +379,10 @@ class _Member:
         if self._detects_mtu and not self.spec.known:
             fit_ingress(self.ctx, manager, self.spec.cluster, host=self.host, deadline=deadline)
         copy_recorded(self.ctx, self.ssh, self.api, view, self.record.images())
-        labels = merged_labels(node.labels, self.spec.labels, self.host)
-        self._apply(manager, node, labels)
+        if self.before_edit and (self._changes_labels(node) or self._drains(node)):
+            self.before_edit(local.swarm)
+            node = read_node(manager, node.id) or node  # its volumes may have left, with their labels
+        self._apply(manager, node)
         endpoint = ""
         port = self.ctx.run.deadline(self.ctx.fleet.deadlines.engine)
         # A kept engine has our TLS port only if Metalswarm configured it before.
@@ -410,19 +416,26 @@ class _Member:
         except PASSING_ERRORS as error:
             self.ctx.run.progress(f"{self.host}: going on without a look at its tasks: {error.what}")
 
-    def _apply(self, manager: DockerApi, node: Node, labels: Mapping[str, str]) -> None:
+    def _changes_labels(self, node: Node) -> bool:
+        return bool(node.labels) and merged_labels(node.labels, self.spec.labels, self.host) != node.labels
+
+    def _drains(self, node: Node) -> bool:
+        return self.spec.availability == "drain" and node.availability != "drain"
+
+    def _apply(self, manager: DockerApi, node: Node) -> None:
         """Give the node its labels and availability, after the services that it loses can do without it."""
         ctx, cluster = self.ctx, self.spec.cluster
+        labels = merged_labels(node.labels, self.spec.labels, self.host)
 
         def write() -> None:
             # The steps before may have taken longer than the rest of the time.
             wanted = {"Labels": dict(labels), "Availability": self.spec.availability}
             change(manager, node.id, wanted, deadline=ctx.run.deadline(ctx.fleet.deadlines.swarm), host=self.host)
 
-        if self.spec.availability == "drain" and node.availability != "drain":
+        if self._drains(node):
             images_before_drain(ctx, cluster, manager, node.id, host=self.host)
             ReplicaGuard(ctx, cluster, manager, self.host).carry_out(write, is_forced=self._is_forced)
-        elif node.labels and labels != node.labels:
+        elif self._changes_labels(node):
             images_before_drain(ctx, cluster, manager, node.id, host=self.host, labels=labels)
             guard = ReplicaGuard.for_change(ctx, cluster, manager, node.id, lambda now: replace(now, labels=labels))
             guard.carry_out(write, is_forced=self._is_forced)

@@ -185,6 +185,12 @@ class ClusterVolumes:
             if self._ctx.fleet.hosts[host].availability is Availability.DRAIN:
                 before_lasting_drain(self._record, host)
 
+    def refit_found(self, host: str, swarm: str) -> None:
+        """Do the same for a node that the state does not know. After a lost state, it may have volumes."""
+        self._use(swarm, host)
+        if any(one.host == host for one in self._record.ask(read_bindings).values()):
+            self.refit(host, swarm)
+
     def rejoin(self, host: str, swarm: str) -> None:
         """Bind volumes to the new node of a host that has joined again, and finish an interrupted move."""
         self._use(swarm, host)

@@ -135,7 +135,7 @@ def remove_manager_node(ctx: Any, spec: Any, *, destroying_cluster: bool) -> Non
     step(spec.host, "is out of the ring")
 
 
-def ensure_node(ctx: Any, spec: NodeSpec, record: object, *, disrupt: object) -> NodeResult:
+def ensure_node(ctx: Any, spec: NodeSpec, record: object, *, disrupt: object, before_edit: object) -> NodeResult:
     for _ in range(20):
         if not system(spec.host)["engine"]:
             raise ClusterError("no engine runs", host=spec.host)
