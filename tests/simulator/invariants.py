@@ -22,6 +22,8 @@ def _hidden(simulation: Simulation, services: list[str]) -> Iterator[str]:
     """Describe the services with one replica that run without rows which a host that answers has."""
     world = simulation.world
     for service in services:
+        if (entry := world.swarm.service(service)) and replicas_of(entry["Spec"]) not in (0, 1):
+            continue  # a container that was the only replica learns of the others at its next write
         for host, container in world.containers(service):
             for volume, directory in container.mounts.items() if container.single and host.reachable else ():
                 if directory is not host.volumes[volume].get(DATA):

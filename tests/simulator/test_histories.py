@@ -323,3 +323,10 @@ def test_the_advice_of_a_failed_update_leads_to_a_green_status(steps):
     result = play(steps.split("; "))
     assert result.violation is None, "\n".join(result.trace)
     assert result.trace[-1].endswith("status: good")
+
+
+def test_different_copies_are_named_when_their_service_gets_a_second_replica():
+    result = play(["start small 888001696", "release 0.2", "cut @a", "reconnect", "replicas a 2", "up"])
+    trace = "\n".join(result.trace)
+    assert result.violation is None, trace
+    assert "volume shop_data of service shop_db has different copies on n2, n3" in trace
