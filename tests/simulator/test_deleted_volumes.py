@@ -99,6 +99,25 @@ def test_an_older_copy_moves_on_if_its_host_no_longer_fits_the_service(start, ed
     assert (user.db()[0].name, rows(user) & before_move, user.advice) == ("n4", before_move, "")
 
 
+@pytest.mark.parametrize(
+    ("before", "steps"),
+    [
+        ("up", "label n4; up"),
+        ("up", "remove n4; up"),
+        ("up", "reboot web; up; status; follow"),
+        ("up", "label n3; up kill=4; up"),
+        ("up; availability n4 drain; up", "label n3; availability n4 active; up"),
+    ],
+)
+def test_an_older_copy_moves_on_whichever_host_has_applied_the_consent(start, before, steps):
+    user = start("small")
+    before_move = rows(user)
+    user.succeeds(f"label n2; {before}; prune-volume a")
+    user.simulation.fleet["limits"] |= {"abandon": [f"n3/{VOLUME}"], "fall_back": [f"n2/{VOLUME}"]}
+    user.succeeds(f"{steps}; status")
+    assert (user.db()[0].name != "n2", rows(user) & before_move, user.advice) == (True, before_move, "")
+
+
 def test_the_present_data_can_be_chosen_over_the_older_copy_of_a_move(start):
     user = start("small")
     before_move = rows(user)

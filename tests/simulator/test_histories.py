@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from metalswarm.swarm.membership import join
+from metalswarm.volumes.updating.update import ClusterVolumes
 from tests.simulator.engine import program
 from tests.simulator.histories import play
 from tests.simulator.steps import Operator, started
@@ -330,3 +332,26 @@ def test_different_copies_are_named_when_their_service_gets_a_second_replica():
     trace = "\n".join(result.trace)
     assert result.violation is None, trace
     assert "volume shop_data of service shop_db has different copies on n2, n3" in trace
+
+
+def test_a_long_move_after_a_lost_state_leaves_the_node_its_deadline(monkeypatch):
+    refit, passes, misses = ClusterVolumes.refit_found, join._Member._passes_consul_check, set()
+
+    def slow_refit(volumes, host, swarm):
+        refit(volumes, host, swarm)
+        simulation.world.clock.spend(900)
+        misses.add(host)
+
+    def misses_once(member):
+        is_missed = member.host in misses
+        misses.discard(member.host)
+        return not is_missed and passes(member)
+
+    monkeypatch.setattr(ClusterVolumes, "refit_found", slow_refit)
+    monkeypatch.setattr(join._Member, "_passes_consul_check", misses_once)
+    with started("small").running() as simulation:
+        operator, before = Operator(simulation), simulation.world.clock.now
+        for step in ("label @a", "lose-state", "up"):
+            operator.do(step)
+        assert operator.outcome.ok, operator.outcome.errors
+        assert simulation.world.clock.now > before + 900

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
-from dataclasses import replace
+from dataclasses import dataclass, replace
+from functools import partial
 
 from metalswarm.actions import Action, Verb
 from metalswarm.advice import on_host, restart_docker
@@ -124,6 +125,13 @@ def ensure_node(
     return _Member(ctx, spec, record, before_edit).ensure(disrupt)
 
 
+@dataclass
+class _EditAhead(Exception):
+    """Leaves the wait for a node, so that its edit can be prepared."""
+
+    prepare: Callable[[], None]
+
+
 class _Member:
     """One call of :func:`ensure_node`."""
 
@@ -151,15 +159,24 @@ class _Member:
                 self.moved = observe_move(self.ssh, self.api, self.spec)
             if self.moved and self._joins_again():
                 stack.enter_context(disrupt(f"its swarm node {self.moved}"))
-            deadline = self._deadline(local)
-            return wait_until(
-                f"is a {self.spec.role} of the swarm {self.spec.cluster}",
-                lambda: self._step(deadline),
-                deadline=deadline,
-                fail=lambda late, seen: ClusterError(late, seen=seen, next_step=self._advice()),
-                host=self.host,
-                passing=PASSING_ERRORS,
-            )
+            try:
+                return self._await_member(local)
+            except _EditAhead as ahead:
+                prepare = ahead.prepare
+            self.before_edit = None
+            prepare()  # outside the wait, because it may take longer than the deadline
+            return self._await_member(local)
+
+    def _await_member(self, local: Local) -> NodeResult:
+        deadline = self._deadline(local)
+        return wait_until(
+            f"is a {self.spec.role} of the swarm {self.spec.cluster}",
+            lambda: self._step(deadline),
+            deadline=deadline,
+            fail=lambda late, seen: ClusterError(late, seen=seen, next_step=self._advice()),
+            host=self.host,
+            passing=PASSING_ERRORS,
+        )
 
     def _advice(self) -> str:
         """Return what to do if the host has not joined in time."""
@@ -380,8 +397,7 @@ class _Member:
             fit_ingress(self.ctx, manager, self.spec.cluster, host=self.host, deadline=deadline)
         copy_recorded(self.ctx, self.ssh, self.api, view, self.record.images())
         if self.before_edit and (self._changes_labels(node) or self._drains(node)):
-            self.before_edit(local.swarm)
-            node = read_node(manager, node.id) or node  # its volumes may have left, with their labels
+            raise _EditAhead(partial(self.before_edit, local.swarm))
         self._apply(manager, node)
         endpoint = ""
         port = self.ctx.run.deadline(self.ctx.fleet.deadlines.engine)

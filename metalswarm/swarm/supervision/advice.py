@@ -257,6 +257,9 @@ class _Case:
                     )
         if reopen:
             return reopen
+        free = replace(service, constraints=with_volumes(service.constraints))
+        if free != service and any(node.open and fits(free, node) for node in self.seen.nodes):
+            return f"run `pulumi up --refresh`, which brings {service.name} and its volumes to one host"
         unmet = [
             one
             for one in with_volumes(service.constraints)

@@ -43,8 +43,6 @@ class RunNotes:
     :ivar erased: hosts that it has yet to reinstall.
     :ivar waiting: hosts that hold a rollout slot, but are unchanged until their volumes have moved.
     :ivar vacated: IDs of nodes that are about to leave, and must get no volume.
-    :ivar taken_from: by cluster and host, the volumes whose copy there it has given up for a copy on another host.
-        That host was chosen for its copy, and may not fit the services.
     :ivar remote: volumes with another driver or mount options, by cluster.
     :ivar declared: content of the Compose files, by cluster.
     :ivar deployed: services that the state has, by cluster.
@@ -60,7 +58,6 @@ class RunNotes:
     erased: set[str] = field(default_factory=set)
     waiting: set[str] = field(default_factory=set)
     vacated: set[str] = field(default_factory=set)
-    taken_from: dict[tuple[str, str], set[str]] = field(default_factory=dict)
     remote: dict[str, set[str]] = field(default_factory=dict)
     declared: dict[str, Declared] = field(default_factory=dict)
     deployed: dict[str, Collection[str]] = field(default_factory=dict)

@@ -119,8 +119,6 @@ def _settle(record: Record, before: Review, found: Found, name: str) -> bool:
     if found.lost:
         node = before.seen.node_of(found.host)
         restart(record, census, group, name, found.host, node.id if node else "", found.copy, found.given_up)
-        if last and last.host != found.host:
-            record.ctx.shared(RunNotes).taken_from.setdefault((record.cluster, last.host), set()).add(name)
         return True
     binding = _current_binding(before, found, name, _identify_copy(record, before, found, name))
     if binding != last:

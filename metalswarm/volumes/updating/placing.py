@@ -10,6 +10,8 @@ from metalswarm.context import Context
 from metalswarm.errors import PlanRefused
 from metalswarm.machine.fencing import refuse_running
 from metalswarm.swarm.image_supply.prefetch import image_before_move
+from metalswarm.swarm.tasks.listing import service_of
+from metalswarm.swarm.tasks.placement import fits
 from metalswarm.volumes.backups.restorable import find_backups
 from metalswarm.volumes.decisions.doubts import Doubt, give_up, is_abandoned
 from metalswarm.volumes.decisions.locate import fall_back_choices, older_copies
@@ -28,7 +30,7 @@ from metalswarm.volumes.stock.copies import Volume
 from metalswarm.volumes.updating.binding import restart, start_copy
 from metalswarm.wait import Pending
 
-__all__ = ["place_groups", "place_new", "prepare_restores", "stranded"]
+__all__ = ["misplaced", "place_groups", "place_new", "prepare_restores", "stranded"]
 
 _NOWHERE = (
     "no other active host meets the placement and has room for the services",
@@ -130,6 +132,24 @@ def stranded(record: Record, now: Review, group: Group, *, leaving: str = "") ->
             if not targets and _restorable(ctx, now.census, volumes, source):
                 doubts.append(_no_place_to_restore(record, group, source, hosts))
             found += doubts + ([] if targets else _cannot_move(ctx, now.census, group, readable, source, *_NOWHERE))
+    return found
+
+
+def misplaced(record: Record, now: Review, *, changing: str = "") -> set[str]:
+    """Return the volumes whose services are down because their host does not fit, although another host does.
+
+    `limits.fall_back` leads to this, because it names a host for its copy.
+
+    :param changing: the caller's host. Volumes that wait for it are left out, so that it does not wait for itself.
+    """
+    seen, found = now.seen, set[str]()
+    for group in now.groups:
+        homes, services = _by_host(seen, group), [service_of(seen.entries[one]) for one in seen.bound_to(group.volumes)]
+        node = seen.node_of(next(iter(homes))) if len(homes) == 1 else None
+        if node and now.census.is_running(node.host) and any(one.replicas and not fits(one, node) for one in services):
+            targets = choose_hosts(group, seen.bindings, list_hosts(record.ctx, record.cluster, seen))
+            if targets and targets[0].name != node.host and (targets[0].takes or targets[0].name != changing):
+                found.update(homes[node.host])
     return found
 
 

@@ -42,7 +42,7 @@ from metalswarm.volumes.updating.guard import (
     refuse_redefined,
     roaming,
 )
-from metalswarm.volumes.updating.placing import place_groups, place_new, prepare_restores
+from metalswarm.volumes.updating.placing import misplaced, place_groups, place_new, prepare_restores
 from metalswarm.wait import Pending, wait_until
 
 __all__ = ["ClusterVolumes"]
@@ -237,6 +237,8 @@ class ClusterVolumes:
                 lines[name] = (
                     f"volume {name} {doubt.why}; the update names the choices, unless the configuration has one"
                 )
+        for name in misplaced(self._record, now):
+            lines.setdefault(name, f"volume {name} moves from {seen.bindings[name].host}, which no longer fits")
         for name in released(seen.managed()) & seen.bindings.keys():
             if not seen.bound_to([name]):
                 lines[name] = f"volume {name} has a binding that its running services do not use"
@@ -374,7 +376,7 @@ class ClusterVolumes:
             now = self._bind(hosts=[host])
             refuse(ctx, [*dict.fromkeys((*now.doubts_about(host), *roaming(now, host)))])
             here = {name for name, one in now.seen.bindings.items() if one.host == host}
-            here |= self._notes.taken_from.get((self._cluster, host), set())
+            here |= misplaced(record, now, changing=host)
             groups = [group for group in (self._groups(now.seen) if here else ()) if here & {*group.volumes}]
             if leaving:
                 before_departure(record, now, groups, host)

@@ -32,7 +32,7 @@ def test_a_node_has_joined_when_consul_has_seen_its_port(tmp_path, monkeypatch, 
     fleet, found = small_fleet(tmp_path), node("n2")
     member: Any = object.__new__(join._Member)
     member.ctx = SimpleNamespace(fleet=fleet, run=Run())
-    member.host, member.ssh, member.api = "n2", "SSH to n2", None
+    member.host, member.ssh, member.api, member.before_edit = "n2", "SSH to n2", None, None
     member.spec = NodeSpec("n2", fleet.hosts["n2"].access, "blue", Role.WORKER, SwarmSpec())
     member.record = SimpleNamespace(images=dict, checks=lambda host: checks, publish_checks=lambda: None)
     member._await_healthy = lambda *a: found
