@@ -207,8 +207,16 @@ class Ledger:
             if before and now and not (is_given_up or restored_from(now) or volume in command.restores):
                 self.report("a deleted volume gets other data without consent", volume)
 
+    def _note_replaced(self, command: Command) -> None:
+        """Give up the rows of each deleted copy that the present data of its host has replaced with consent."""
+        for name, _, volume in (one.partition("/") for one in command.abandon):
+            series, rows = self._erased_before.get((name, volume), ("", 0))
+            if series and self._binding(volume).get("host") == name and self.series(volume) not in ("", series):
+                self.give_up(volume, rows & ~self._world.hosts[name].rows(volume))
+
     def check_destroyed(self, host: Host, volume: str, rows: int, cause: str) -> None:
         """Judge the deletion of a copy by the product."""
+        self._note_replaced(self.command or Command())
         lost, command = rows & self.owed[volume] & ~self.stored(volume), self.command or Command()
         self.erased[host.name, volume] = rows
         # With the current copy, the user gives up its rows in older copies too.
@@ -310,7 +318,7 @@ class Ledger:
     def begin(self, command: Command) -> None:
         self.command, self.roamed = command, set()
         self._deleted_series = {volume: self.series(volume) for volume in sorted(self.deleted)}
-        self._erased_series = {(name, volume): self.series(volume) for name, volume in self.erased}
+        self._erased_before = {place: (self.series(place[1]), rows) for place, rows in self.erased.items()}
         self._members = [host for host in self._world.hosts.values() if host.swarm]
         self._noted = {name for name, host in self._world.hosts.items() if DRAINED_NOTE in host.files}
         self.watch()
@@ -345,6 +353,7 @@ class Ledger:
         """
         command, self.command = self.command, None
         self._check_deleted(command)
+        self._note_replaced(command)
         for host in (host for host in self._members if not host.swarm):
             agreed = (volume for volume in host.volumes if command.leaves(host.name, volume))
             self.may_leave.update({(host.name, volume): host.rows(volume) for volume in agreed})
@@ -355,9 +364,6 @@ class Ledger:
                 rows = self._world.hosts[name].rows(volume) | self.erased.get((name, volume), 0)
                 current = self._world.hosts[bound[volume]].volumes.get(volume, {}) if volume in bound else {}
                 self.give_up(volume, rows & ~current[DATA].rows if DATA in current else rows)
-            elif self._erased_series.get((name, volume)) not in (None, "", self.series(volume)):
-                # The present data has replaced a deleted copy. Its service keeps running, so no start has noted that.
-                self.give_up(volume, self.erased[name, volume] & ~self._world.hosts[name].rows(volume))
 
 
 def _is_promised(entry: dict | None) -> bool:

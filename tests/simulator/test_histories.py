@@ -283,6 +283,7 @@ def test_the_engine_gets_the_resources_of_the_real_program():
         "start large 1356093993676; avoid a; up; patch web; up cut=9:n5; delete-volume a; by-hand a; recover",
         "start small 0; backups n1 n4; up; timers; replicas a 0; up; delete-volume a; by-hand a; recover",
         "start mixed 729479805301; backups n1 n3; up; timers; prune-volume a; hold @b evict; recover",
+        "start small 38152523419; remove n2; up interrupt=21; prune-volume b; recover",
         "start small 777001324; backups n1 n4; up; timers; prune-volume b; lose @a; recover",
         "start large 777001563; replicas a 0; up; delete-volume a; reinstall n1; reinstall n2; reinstall n3; recover",
     ],
