@@ -21,6 +21,7 @@ from lab.host import SSH_OPTIONS
 from lab.install import missing
 from lab.machine.modern import is_modern
 from lab.modern import make_modern
+from lab.process import output
 from lab.spec import LabSpec, System, read_lab
 from tests.engine.project import CHECKOUT
 
@@ -32,6 +33,7 @@ __all__ = [
     "host_identity",
     "keep_logs",
     "kept_logs",
+    "no_answers_to_containers",
     "small_lab",
     "ssh",
     "traces",
@@ -164,7 +166,8 @@ def small_lab(
             lab.up()
             if modern and os.environ.get("METALSWARM_TEST_MODERN") != "no":
                 make_modern(lab.spec, modern)
-            yield lab
+            with no_answers_to_containers(lab.spec):
+                yield lab
             _check_modern_engines(lab.spec)
         except BaseException:
             keep_logs()
@@ -175,6 +178,20 @@ def small_lab(
             else:
                 STANDING.remove(lab.spec)
                 lab.down()
+
+
+@contextmanager
+def no_answers_to_containers(spec: LabSpec) -> Iterator[None]:
+    """Keep this machine from answering a container's own address, to which only its default route leads.
+
+    While Docker Engine restarts, the replies of a published port may keep that address.
+    """
+    rule = ["from", str(spec.mirror_address), "to", "172.16.0.0/12", "prohibit"]
+    output(["ip", "rule", "add", *rule])
+    try:
+        yield
+    finally:
+        output(["ip", "rule", "delete", *rule])
 
 
 def _check_modern_engines(spec: LabSpec) -> None:

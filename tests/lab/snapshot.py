@@ -26,7 +26,7 @@ from metalswarm.wait import Run
 from tests.demo import demo_fleet
 from tests.engine.project import CHECKOUT
 from tests.lab.cluster_state import differences, wanted_clusters
-from tests.lab.labs import STANDING, keep_logs, small_lab
+from tests.lab.labs import STANDING, keep_logs, no_answers_to_containers, small_lab
 from tests.lab.stack import LabStack
 from tests.waiting import wait_for
 from tools.pulumi import pulumi
@@ -120,7 +120,8 @@ def _lab(shape: Shape) -> Iterator[Lab]:
         try:
             output(["cp", "--archive", str(_snapshot(lab, shape) / "lab"), str(spec.directory)])
             lab.up()
-            yield lab
+            with no_answers_to_containers(spec):
+                yield lab
         except BaseException:
             keep_logs()
             raise
