@@ -216,8 +216,9 @@ class Ledger:
 
     def check_destroyed(self, host: Host, volume: str, rows: int, cause: str) -> None:
         """Judge the deletion of a copy by the product."""
-        self._note_replaced(self.command or Command())
-        lost, command = rows & self.owed[volume] & ~self.stored(volume), self.command or Command()
+        command = self.command or Command()
+        self._note_replaced(command)
+        lost = rows & self.owed[volume] & ~self.stored(volume)
         self.erased[host.name, volume] = rows
         # With the current copy, the user gives up its rows in older copies too.
         self.give_up(volume, rows if lost else 0)

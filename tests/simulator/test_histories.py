@@ -286,17 +286,14 @@ def test_the_engine_gets_the_resources_of_the_real_program():
         "start small 38152523419; remove n2; up interrupt=21; prune-volume b; recover",
         "start small 777001324; backups n1 n4; up; timers; prune-volume b; lose @a; recover",
         "start large 777001563; replicas a 0; up; delete-volume a; reinstall n1; reinstall n2; reinstall n3; recover",
+        "start small 888000357; replicated; reinstall @a; up; restore; reinstall n2; up; recover",
+        "start mixed 888000532; by-hand a; avoid b; up; patch core; die n3; heal n3; recover",
+        "start small 164907266634; version; up; version; up die=2:@a; hold @a evict; lose-state; up; revert; up; "
+        "status; recover",
     ],
 )
-def test_the_advice_cures_a_deleted_volume(steps):
+def test_following_the_advice_ends_in_a_green_status(steps):
     result = play(steps.split("; "))
-    assert result.violation is None, "\n".join(result.trace)
-    assert result.trace[-1].endswith("status: good")
-
-
-def test_a_stack_that_is_reverted_after_a_lost_state_is_applied():
-    steps = "start small 164907266634; version; up; version; up die=2:@a; hold @a evict; lose-state; up; revert; up"
-    result = play([*steps.split("; "), "status", "recover"])
     assert result.violation is None, "\n".join(result.trace)
     assert result.trace[-1].endswith("status: good")
 
@@ -313,19 +310,6 @@ def test_volumes_are_placed_before_a_node_is_edited_after_a_lost_state(edits, se
     assert result.violation is None, trace
     assert trace.endswith("status: good")
     assert trace.rpartition("\nup\n")[2].count("shop_db has stopped") == ("place a any" not in steps)
-
-
-@pytest.mark.parametrize(
-    "steps",
-    [
-        "start small 888000357; replicated; reinstall @a; up; restore; reinstall n2; up; recover",
-        "start mixed 888000532; by-hand a; avoid b; up; patch core; die n3; heal n3; recover",
-    ],
-)
-def test_the_advice_of_a_failed_update_leads_to_a_green_status(steps):
-    result = play(steps.split("; "))
-    assert result.violation is None, "\n".join(result.trace)
-    assert result.trace[-1].endswith("status: good")
 
 
 def test_different_copies_are_named_when_their_service_gets_a_second_replica():
