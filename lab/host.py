@@ -201,8 +201,10 @@ class LabHost:
 
     def ssh_answers(self, *, timeout: float = 0.5, greeting: float = 0) -> bool:
         """Wait up to `timeout` seconds for the SSH server, and at least `greeting` seconds for its greeting."""
+        # Without the lab's interface, an unbound socket would ask another machine over the default route.
+        source = (str(self._lab.mirror_address), 0)
         try:
-            with socket.create_connection((str(self.spec.address), 22), timeout=timeout) as connection:
+            with socket.create_connection((str(self.spec.address), 22), timeout, source) as connection:
                 connection.settimeout(max(timeout, greeting))
                 return connection.recv(4) == b"SSH-"
         except OSError:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import signal
+import socket
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -77,7 +78,9 @@ def test_a_network_cut_by_hand_is_mended_under_running_hosts(lab: Lab, spec: Lab
     host.power(PowerAct.ON)
     host.wait_for_ssh()
     subprocess.run(["ip", "link", "delete", spec.interface], check=True)
-    assert not host.ssh_answers()
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(socket.socket, "connect", lambda *_: pytest.fail("the probe takes the default route"))
+        assert not host.ssh_answers()
     assert Part.NETWORK in beside.up()
     host.wait_for_ssh(seconds=10)
     assert beside.up() == []
