@@ -57,7 +57,7 @@ lint: venv  ## format, lint, types, complexity, import rules, shell scripts, wor
 	@$(VENV)/python -m tools.complexity
 	@$(VENV)/lint-imports --no-cache
 	@"$$($(TOOLS) shellcheck)" $(SCRIPTS)
-	@$(VENV)/lint-imports --no-cache --config tools/import-cycles.toml
+	@$(VENV)/lint-imports --no-cache tools/import-cycles.toml
 	@"$$($(TOOLS) actionlint)" .github/workflows/*.yml metalswarm/project/workflows/*.yml
 
 docs: venv  ## rewrite the generated references, and build the manual in build/manual
@@ -101,9 +101,8 @@ bench-https: bench-failures  ## another name of bench-failures
 bench-volumes: venv  ## measure the downtime of a volume move into docs/benchmarks.md (as root)
 	@$(VENV)/python -m bench.volumes
 
-lock:  ## requirements.lock anew from pyproject.toml
-	@$(PYTHON) -m venv build/lock
-	@build/lock/bin/pip install --quiet pip==25.3 pip-tools==7.5.2
-	@env -u PIP_FIND_LINKS CUSTOM_COMPILE_COMMAND="make lock" build/lock/bin/pip-compile --quiet --generate-hashes \
-		--strip-extras --allow-unsafe --extra dev --all-build-deps --no-emit-index-url --no-emit-trusted-host \
-		--no-emit-find-links --no-emit-options --output-file requirements.lock pyproject.toml
+# The build backend is locked too. crypt-r would need a C compiler, and only an unused part of virt-firmware imports it.
+lock: venv  ## requirements.lock anew from pyproject.toml, with the newest versions that it allows
+	@$(VENV)/python -c 'import tomllib; print(*tomllib.load(open("pyproject.toml", "rb"))["build-system"]["requires"], sep="\n")' | \
+		$(VENV)/uv pip compile --quiet --upgrade --generate-hashes --extra dev --no-emit-package crypt-r \
+		--custom-compile-command "make lock" --output-file requirements.lock pyproject.toml -

@@ -104,7 +104,7 @@ class ProcessId:
         """Read the start time of a running process; None for a missing one or a zombie."""
         try:
             stat = Path(f"/proc/{pid}/stat").read_text()
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             return None
         fields = stat.rpartition(") ")[2].split()
         return None if fields[0] in "ZX" else cls(pid, int(fields[19]))
@@ -114,7 +114,7 @@ class ProcessId:
         """Read "pid start-time" from a file; None unless this process still runs."""
         try:
             pid, started = (int(field) for field in path.read_text().split())
-        except (FileNotFoundError, ValueError):
+        except FileNotFoundError, ValueError:
             return None
         process = cls(pid, started)
         return process if process.alive else None
@@ -125,18 +125,13 @@ class ProcessId:
 
     def signal(self, number: signal.Signals) -> bool:
         """Send a signal to this process only; False when it has ended."""
-        try:
-            descriptor = os.pidfd_open(self.pid)
-        except ProcessLookupError:
+        # Portable builds of Python, such as conda-forge's, have no `os.pidfd_open`.
+        if not self.alive:
             return False
         try:
-            if not self.alive:
-                return False
-            signal.pidfd_send_signal(descriptor, number)
+            os.kill(self.pid, number)
         except ProcessLookupError:
             return False
-        finally:
-            os.close(descriptor)
         return True
 
 
@@ -184,7 +179,7 @@ class Daemon:
             return Pending("no such process yet")
         try:
             argv = Path(f"/proc/{process.pid}/cmdline").read_bytes().split(b"\0")
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             return Pending("it ended at once")
         # Until the shell has become the program, the program may turn out to be missing.
         # A process that is ending has no arguments.
@@ -229,7 +224,7 @@ def running(path: Path, programs: Sequence[str]) -> list[ProcessId]:
             continue
         try:
             arguments = (entry / "cmdline").read_bytes().decode(errors="replace").split("\0")
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             continue
         if not any(program in arguments for program in programs):
             continue

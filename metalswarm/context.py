@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar, runtime_checkable
+from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
 
 from metalswarm.advice import unreachable_leaver
 from metalswarm.cluster.rollout_state.departures import Departures
@@ -30,9 +30,6 @@ __all__ = ["Context", "FencedHost", "Fencing"]
 @runtime_checkable
 class Closable(Protocol):
     def close(self) -> None: ...
-
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -166,7 +163,7 @@ class _Pools:
     def _records(self) -> Path:
         return self._fleet.data(self.folder).records
 
-    def shared(self, kind: type[T]) -> T:
+    def shared[T](self, kind: type[T]) -> T:
         with self._guard:
             self._check_open()
             found = self._shared.get(kind) or self._shared.setdefault(kind, kind())
@@ -298,7 +295,7 @@ class Context:
         """Hosts that leave or have left a swarm in this run, shared by all derived contexts."""
         return self._pools.departures
 
-    def shared(self, kind: type[T]) -> T:
+    def shared[T](self, kind: type[T]) -> T:
         """Return the only object of a class in this run. It is made at first use, and closed if it has a `close`."""
         return self._pools.shared(kind)
 

@@ -5,13 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
-from typing import TypeVar
-
-Subject = TypeVar("Subject", bound=Hashable)
-Result = TypeVar("Result")
 
 
-def in_parallel(
+def in_parallel[Subject: Hashable, Result](
     call: Callable[[Subject], Result], subjects: Iterable[Subject], *, limit: int = 32
 ) -> dict[Subject, Result]:
     """Call a function once for each subject, `limit` at a time, and return the results in the subjects' order.
@@ -24,7 +20,7 @@ def in_parallel(
 
 
 @contextmanager
-def in_background(
+def in_background[Subject: Hashable, Result](
     call: Callable[[Subject], Result], subjects: Iterable[Subject], *, limit: int | None = None
 ) -> Iterator[dict[Subject, Future[Result]]]:
     """Start the calls of :func:`in_parallel`, for a caller that has other work meanwhile. The block waits at its end.

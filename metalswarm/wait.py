@@ -6,15 +6,13 @@ import threading
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, TypeVar
+from typing import Any
 
 from metalswarm.actions import Action
 from metalswarm.errors import Cancelled, ClusterError, HostError, HostFault, MetalError
 
 __all__ = ["LOOK_SECONDS", "Deadline", "Limit", "Pending", "Progress", "Run", "wait_until"]
 
-
-T = TypeVar("T")
 
 # Timeout of a single check. A running host answers in well under a second.
 LOOK_SECONDS = 15.0
@@ -194,7 +192,7 @@ class Progress:
 _SOONER = 8
 
 
-def wait_until(
+def wait_until[T](
     what: str,
     probe: Callable[[], T | Pending],
     *,

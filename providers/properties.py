@@ -27,7 +27,7 @@ def pinned_access(props: dict[str, Any]) -> Access:
     return replace(access, host_key=access.host_key or str(props.get("host_key") or "") or None)
 
 
-def spec_of(kind: type[T], props: dict[str, Any]) -> T:
+def spec_of[T](kind: type[T], props: dict[str, Any]) -> T:
     """Read a spec from the inputs or outputs of its resource."""
     return decode(kind, {**props, "access": encode(pinned_access(props))})
 

@@ -21,8 +21,8 @@ __all__ = ["IN_A_CONTAINER", "Machine", "install_advice", "missing_packages", "o
 
 IN_A_CONTAINER = """\
 docker run -it --rm --privileged --cgroupns=host -v "$PWD:/metalswarm" -v /metalswarm/.venv \\
-        -v metalswarm:/metalswarm/.metalswarm -w /metalswarm golang:trixie sh -c \\
-        'apt-get update && apt-get install --yes python3-venv; make demo; exec bash'"""
+        -v metalswarm:/metalswarm/.metalswarm -w /metalswarm python:3.15-trixie \\
+        sh -c 'make demo; exec bash'"""
 """Command that runs the demo elsewhere, then opens a shell. Overlays need volumes, which every Docker has on a disk."""
 
 _GIB = 2**30
@@ -77,9 +77,9 @@ def refuse(machine: Machine) -> ToolError | None:
         elsewhere.append(f"the kernel refuses virtual servers: {machine.refused}")
     if machine.memory < _MEMORY:
         elsewhere.append(f"{machine.memory:.1f} GB of memory, needed are 4")
-    if machine.python < (3, 11):
+    if machine.python < (3, 15):
         version = ".".join(map(str, machine.python))
-        elsewhere.append(f"Python {version}, needed is 3.11 or newer; `make demo PYTHON=python3.13` chooses another")
+        elsewhere.append(f"Python {version}, needed is 3.15 or newer; `make demo PYTHON=python3.15` chooses another")
     needed = _LATER if machine.built else _FIRST
     if machine.disk < needed:
         here.append((f"{machine.disk:.1f} GB of free disk, needed are {needed}", "free some disk space"))

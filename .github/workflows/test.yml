@@ -13,7 +13,7 @@ jobs:
     runs-on: ubuntu-24.04
     # Virtual servers need root on Debian 12.
     container:
-      image: golang:1.25-bookworm
+      image: python:3.15-bookworm
       options: --privileged
     timeout-minutes: 60
     steps:

@@ -82,7 +82,7 @@ def _answers(address: str) -> bool:
     try:
         connection.request("GET", "/hostname")
         return connection.getresponse().status == 200
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         return False
     finally:
         connection.close()

@@ -18,7 +18,7 @@ def addresses(built: BuiltFleet, hosts: Sequence[str], port: int) -> list[str]:
     return [with_port(built.fleet.hosts[host].access.address, port) for host in hosts]
 
 
-def checked(path: str, value: object, kind: type[C]) -> C:
+def checked[C: Component](path: str, value: object, kind: type[C]) -> C:
     if not isinstance(value, kind):
         raise pulumi.RunError(f"{path} = {shown(value)}: has the wrong type; allowed: a {kind.__name__}")
     return value

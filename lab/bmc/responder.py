@@ -266,7 +266,7 @@ class Responder:
         for _ in range(2 if self.faults.pick(incoming, Action.DOUBLE) else 1):
             try:
                 answers = self._respond(datagram)
-            except (IndexError, KeyError, ValueError, struct.error):
+            except IndexError, KeyError, ValueError, struct.error:
                 continue
             for answer in answers:
                 outgoing = f"out:{_name(datagram)}"

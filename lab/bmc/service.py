@@ -153,7 +153,7 @@ def program_of(process: ProcessId) -> BmcProgram | None:
     """Name the program of a BMC's process; None when the process has ended."""
     try:
         arguments = Path(f"/proc/{process.pid}/cmdline").read_bytes().split(b"\0")
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return None
     return BmcProgram.SMALL if _SELF.encode() in arguments else BmcProgram.SIMULATOR
 
@@ -162,7 +162,7 @@ def answers(host: HostSpec, *, timeout: float) -> bool:
     """Ping the BMC over IPMI and wait up to `timeout` seconds for the answer."""
     try:
         return bool(_exchange(host, _PING, timeout))
-    except (TimeoutError, ConnectionRefusedError):
+    except TimeoutError, ConnectionRefusedError:
         return False
 
 

@@ -56,5 +56,5 @@ def _leader(host: HostSpec) -> ProcessId | None:
     """Find the first process of the machine's namespaces."""
     try:
         return ProcessId.of(int((host.machine_directory / "leader").read_text()))
-    except (FileNotFoundError, ValueError):
+    except FileNotFoundError, ValueError:
         return None

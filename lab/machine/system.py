@@ -122,7 +122,7 @@ def end_everything() -> None:
         os.kill(-1, signal.SIGKILL)
         while True:
             os.waitpid(-1, 0)
-    except (ProcessLookupError, ChildProcessError):
+    except ProcessLookupError, ChildProcessError:
         return
 
 

@@ -80,9 +80,9 @@ def _read_root(
         Wire(endpoint, host, connect, None).connect_tcp(address, port).close()
         http = Http(endpoint, address, host, None if plain else AnyCertificate(), answer)
         root = http.exchange("GET", ROOT, headers={}, body=None, limit=answer)
-    except (Unreachable, CertificateRefused, Garbled):
+    except Unreachable, CertificateRefused, Garbled:
         return False
-    except (Silence, Hangup):
+    except Silence, Hangup:
         return None
     finally:
         if http is not None:
@@ -284,7 +284,7 @@ class ProtocolChoice:
         path = self._path(key)
         try:
             return BmcProtocol(json.loads(path.read_text(encoding="utf-8"))["protocol"]) if path else None
-        except (OSError, ValueError, KeyError, TypeError, RecursionError):
+        except OSError, ValueError, KeyError, TypeError, RecursionError:
             return None  # a damaged cache file only costs a new detection
 
     def _write(self, key: _Key, protocol: BmcProtocol, deadline: Deadline) -> None:

@@ -8,7 +8,6 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from types import TracebackType
-from typing import TypeVar
 
 from metalswarm.bmc.errors import failure
 from metalswarm.bmc.ipmi.channel import (
@@ -49,8 +48,6 @@ from metalswarm.wait import Deadline
 
 __all__ = ["SUITES", "SUITE_0", "BmcInspection", "LoggedIn", "PreLoginProbe", "inspect_bmc"]
 
-
-T = TypeVar("T")
 
 SUITE_0 = CipherSuite(0, 0, 0, 0, "sha1", 0)
 """No password, no integrity, no encryption. Only tested for, never used for a login."""
@@ -128,7 +125,7 @@ class PreLoginProbe:
             encode_sessionless(request, sequence), lambda datagram: decode_sessionless(datagram, request, sequence)
         )
 
-    def _ask(self, question: bytes, read: Callable[[bytes], T]) -> T | None:
+    def _ask[T](self, question: bytes, read: Callable[[bytes], T]) -> T | None:
         for _ in range(_ASKED):
             self._wire.send(question)
             for datagram in self._wire.receive(self._deadline.within(_WAIT).at):

@@ -94,7 +94,7 @@ class Records:
             data = json.loads(text)
             lists = {key: tuple(data[key]) for key in ("tried", "refused")}
             change = Change(**{**data, "phase": Phase(data["phase"]), **lists})
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             raise MetalError(
                 "cannot read the local journal of its BMC's password",
                 host=address.host,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import IntEnum
-from typing import Protocol, cast
+from typing import Protocol
 
 from metalswarm.bmc.errors import AGAIN, RESTART, advice, failure
 from metalswarm.bmc.interface import Power
@@ -289,8 +289,7 @@ def _settle(switch: PowerSwitch, deadline: Deadline) -> Power | Between:
         return Pending(f"power {now}", now) if moves else now
 
     limit = deadline.within(_SETTLE)
-    settled = wait_until("power has settled", probe, deadline=limit, interval=_POLL, host=switch.address.host)
-    return cast("Power | Between", settled)
+    return wait_until("power has settled", probe, deadline=limit, interval=_POLL, host=switch.address.host)
 
 
 def _undecided(switch: PowerSwitch, state: Between) -> BmcError:

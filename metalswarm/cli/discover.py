@@ -189,7 +189,7 @@ def own_addresses(network: str) -> tuple[str, ...]:
         with socket.socket(socket.AF_INET6 if inside.version == 6 else socket.AF_INET, socket.SOCK_DGRAM) as probe:
             probe.connect((str(inside), 9))
             return (probe.getsockname()[0],)
-    except (OSError, ValueError):  # no route, or no network, which `Scheme` reports
+    except OSError, ValueError:  # no route, or no network, which `Scheme` reports
         return ()
 
 

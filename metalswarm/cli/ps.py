@@ -77,4 +77,4 @@ def _table(rows: Sequence[_Row]) -> Iterator[str]:
     cells = [[*map(str.upper, columns)], *([str(row[column]) or "-" for column in columns] for row in rows)]
     widths = [max(map(len, column)) for column in zip(*cells, strict=True)]
     for line in cells:
-        yield "  ".join(map(str.ljust, line, widths)).rstrip()
+        yield "  ".join(map(str.ljust, line, widths, strict=False)).rstrip()

@@ -121,7 +121,7 @@ def _run_here(program: str, command: ConfigCommand) -> Output:
 class _NormalLoader(yaml.CSafeLoader):
     """A loader for what Docker prints: it quotes each text that YAML 1.2 would take for something else."""
 
-    yaml_implicit_resolvers: dict[str, list[tuple[str, re.Pattern[str]]]] = {}  # noqa: RUF012  (PyYAML's own hook)
+    yaml_implicit_resolvers = {}  # noqa: RUF012  (PyYAML's own hook)
 
 
 for _tag, _pattern, _starts in (

@@ -84,7 +84,7 @@ class OutputCache:
             return None
         try:
             whole = (_FORMAT, program, stamp_of(program), self._version(program), inputs)
-        except (OSError, subprocess.SubprocessError):
+        except OSError, subprocess.SubprocessError:
             return None
         digest = hmac.digest(self._seed, f"metalswarm/output\0{whole!a}".encode(), "sha512")
         return _Entry(self._directory / f"{digest[:20].hex()}.output", key=digest[32:])
@@ -116,7 +116,7 @@ class _Entry(NamedTuple):
         try:
             stored = self.path.read_bytes()
             return Output(*json.loads(AESGCM(self.key).decrypt(stored[:_NONCE_BYTES], stored[_NONCE_BYTES:], None)))
-        except (OSError, ValueError, InvalidTag):
+        except OSError, ValueError, InvalidTag:
             return None
 
     def write(self, output: Output) -> None:

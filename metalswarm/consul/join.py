@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
-from typing import TypeVar
 
 from metalswarm.actions import Action, Verb
 from metalswarm.advice import continue_or_read_log
@@ -92,8 +91,6 @@ def await_servers(ctx: Context, spec: MemberSpec) -> None:
         passing=(ConsulSilent, ConsulRefused),
     )
 
-
-T = TypeVar("T")
 
 _DATA = DataFolder(paths.DATA, paths.UNIT, record=paths.DATA_RECORD, used=paths.CONFIG)
 _WHY = "Consul agent restart: binary, configuration or certificate changed"
@@ -410,7 +407,7 @@ class _Ensuring:
         seconds = self.ctx.fleet.deadlines.consul * max(1, len(self.spec.servers))
         return cluster_lock("consul", self.spec.cluster, host=self.spec.host, deadline=self.ctx.run.deadline(seconds))
 
-    def _wait(self, what: str, probe: Callable[[], T | Pending], deadline: Deadline) -> T:
+    def _wait[T](self, what: str, probe: Callable[[], T | Pending], deadline: Deadline) -> T:
         def look() -> T | Pending:
             try:
                 return probe()

@@ -411,7 +411,7 @@ def _agent_token(ssh: Ssh) -> str | None:
     """Return the token in the agent's configuration."""
     try:
         return str(json.loads(ssh.read(paths.CONFIG) or b"")["acl"]["tokens"]["agent"])
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return None
 
 

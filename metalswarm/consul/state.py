@@ -190,7 +190,7 @@ def _formed(ctx: Context, spec: MemberSpec, host: str) -> ServerState | None:
             return ServerState(files.formed)
         with open_api(ssh, spec.keys(ctx), anonymous=True) as api:
             return ServerState(bool(api.leader()))
-    except (HostError, ClusterError):
+    except HostError, ClusterError:
         return None
 
 
@@ -236,7 +236,7 @@ def observe_member(ctx: Context, spec: MemberSpec) -> MemberStatus:
     try:
         with open_api(ssh, spec.keys(ctx)) as api:
             return replace(see_member(api, spec), not_after=not_after)
-    except (ConsulSilent, ConsulRefused):
+    except ConsulSilent, ConsulRefused:
         return MemberStatus(spec.host, active=True, not_after=not_after)
 
 
@@ -362,7 +362,7 @@ def read_settled_catalog(api: ConsulApi, ready: Collection[str], *, deadline: De
     try:
         # The last probe is up to a second before the deadline, and a result needs time to reach the servers.
         return wait_until("Consul has checked the swarm nodes", probe, deadline=deadline.within(CHECK_SECONDS + 2))
-    except (ConsulSilent, HostError):
+    except ConsulSilent, HostError:
         if not members:
             raise
         return members

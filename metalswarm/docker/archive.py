@@ -76,7 +76,7 @@ def _in_archive(given: str, path: Path) -> LocalImages:
                 for entry in manifest or []
                 for name in entry["RepoTags"] or []
             }
-    except (tarfile.TarError, EOFError, zlib.error, LZMAError, KeyError, TypeError, ValueError):
+    except tarfile.TarError, EOFError, zlib.error, LZMAError, KeyError, TypeError, ValueError:
         raise InputError([f"IMAGE = {given}: is not an archive; allowed: a file from `docker save`"]) from None
     if not ids:
         raise InputError([f"IMAGE = {given}: contains no image with a name; allowed: a file from `docker save NAME`"])

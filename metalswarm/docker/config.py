@@ -239,7 +239,7 @@ def accepts_hosts(started: str | None, authorities: str | None) -> bool:
     """
     try:
         refuses = started is None or json.loads(started)["refuses_hosts"] is True
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         refuses = False
     return not refuses or admits_hosts(authorities)
 

@@ -112,7 +112,7 @@ def _package_of(started: str | None) -> str:
     """Return the package version in the record of the last start; empty without one."""
     try:
         return str(json.loads(started or "")["package"])
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return ""
 
 
@@ -180,7 +180,7 @@ def _requested_in(content: str | None) -> ImageStore | None:
     """Return the image store that a host's daemon.json asks for. Somebody may have damaged the file."""
     try:
         return requested_store(json.loads(content or "{}"))
-    except (ValueError, AttributeError):
+    except ValueError, AttributeError:
         return None
 
 

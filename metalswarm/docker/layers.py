@@ -84,7 +84,7 @@ def _list_layers(read: Callable[[str], bytes]) -> list[Layer]:
     image, *others = json.loads(read("manifest.json"))
     if others:
         return []
-    return [*map(Layer, image["Layers"] or (), layer_digests(read(image["Config"])))]
+    return [*map(Layer, image["Layers"] or (), layer_digests(read(image["Config"])), strict=False)]
 
 
 def write_missing(archive: Path, stored: StoredLayers, target: IO[bytes]) -> None:

@@ -16,7 +16,7 @@ import json
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, ClassVar
 
 from metalswarm.actions import Line
 from metalswarm.cluster.verdict import Difference
@@ -28,9 +28,6 @@ if TYPE_CHECKING:
     from metalswarm.compose.previews.changes import StacksUpdate
     from metalswarm.context import Context
     from metalswarm.ssh.session import Ssh
-
-Spec = TypeVar("Spec")
-Seen = TypeVar("Seen")
 
 
 @dataclass(frozen=True)
@@ -51,7 +48,7 @@ class Plan:
     next_step: str = ""
 
 
-class Feature(ABC, Generic[Spec, Seen]):
+class Feature[Spec, Seen](ABC):
     """The decisions of a feature, without I/O. A spec of None means that the feature is not configured.
 
     :cvar name: of its package.
@@ -130,7 +127,7 @@ class Feature(ABC, Generic[Spec, Seen]):
 
 
 @dataclass(frozen=True)
-class FeatureChange(Generic[Spec, Seen]):
+class FeatureChange[Spec, Seen]:
     """A feature of one host, in the state and in the configuration.
 
     :ivar first: see :meth:`Feature.describe`.
@@ -219,7 +216,7 @@ class Step(ABC):
         """Prove the change, after the reboot if there is one."""
 
 
-class OnHost(Step, Generic[Spec, Seen]):
+class OnHost[Spec, Seen](Step):
     """A feature on one host. :meth:`apply` removes a removable feature whose spec is None.
 
     :ivar warnings: for the operator, about a change that has worked.

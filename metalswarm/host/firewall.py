@@ -256,7 +256,7 @@ def member_addresses(ctx: Context, cluster: str) -> set[str]:
         try:
             ssh = connect(ctx, host, _PEER_SECONDS)
             return observe_filter(ssh, interface or "").address
-        except (HostError, SettingsError):
+        except HostError, SettingsError:
             ctx.run.progress(f"{host}: does not answer, so firewall commands lack its address on {interface}")
             return ""
 
@@ -337,7 +337,7 @@ def _first_answering(ctx: Context, hosts: Sequence[HostSpec]) -> Ssh | None:
     for peer in peers[:_PEERS]:
         try:
             return connect(ctx, peer.name, _PEER_SECONDS)
-        except (HostError, SettingsError):
+        except HostError, SettingsError:
             continue
     return None
 

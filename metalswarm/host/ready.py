@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from typing import TypeVar
 
 from metalswarm.advice import clock_wrong, first_boot_late, not_root, on_host
 from metalswarm.cluster.quorum import Rule, waives
@@ -38,9 +37,6 @@ __all__ = [
     "release_host",
     "write_claim",
 ]
-
-
-T = TypeVar("T")
 
 
 def await_set_up(ssh: Ssh, deadline: Deadline) -> None:
@@ -101,7 +97,7 @@ def await_booted(ssh: Ssh, deadline: Deadline) -> None:
             deadline.run.progress(f"{host}: booted with failed units, continuing: {names}")
 
 
-def _pending_if_unreachable(probe: Callable[[], T | Pending]) -> T | Pending:
+def _pending_if_unreachable[T](probe: Callable[[], T | Pending]) -> T | Pending:
     """Treat an unreachable host as pending, because a first boot may include a reboot."""
     try:
         return probe()

@@ -74,7 +74,7 @@ def read_note(ssh: Ssh) -> RebootNote | None:
     try:
         data = json.loads(ssh.read(NOTE_PATH) or b"{}")
         return RebootNote(str(data["label"]), str(data.get("boot_id", "")))
-    except (ValueError, KeyError, TypeError, AttributeError):
+    except ValueError, KeyError, TypeError, AttributeError:
         return None
 
 

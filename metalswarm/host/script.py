@@ -11,7 +11,7 @@ import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
-from typing import TYPE_CHECKING, Any, TypeVar, get_origin, get_type_hints
+from typing import TYPE_CHECKING, Any, get_origin, get_type_hints
 
 from metalswarm.errors import HostError, HostFault
 from metalswarm.host.escape_codes import strip_escape_codes
@@ -21,7 +21,6 @@ if TYPE_CHECKING:
     from metalswarm.ssh.process import Completed
     from metalswarm.ssh.session import Ssh
 
-Result = TypeVar("Result")
 
 _NOT_FOUND = 127
 _ERROR_LINES = 4
@@ -68,7 +67,9 @@ class HostScript:
             raise self._failure(ssh, arguments, done, what, next_step)
         return done.stdout
 
-    def ask(self, ssh: Ssh, result: type[Result], *arguments: str, stdin: str = "", timeout: float = 60) -> Result:
+    def ask[Result](
+        self, ssh: Ssh, result: type[Result], *arguments: str, stdin: str = "", timeout: float = 60
+    ) -> Result:
         """Run the script, and return its output as the dataclass `result`."""
         output = self.run(ssh, *arguments, stdin=stdin, timeout=timeout)
         try:
@@ -111,7 +112,7 @@ def revision_of(*texts: str) -> str:
     return hashlib.sha256("\0".join(texts).encode()).hexdigest()[:8]
 
 
-def parse_result(result: type[Result], output: str) -> Result:
+def parse_result[Result](result: type[Result], output: str) -> Result:
     """Fill a dataclass from the output of a script. A field without a line, or with an empty value, keeps its default.
 
     A `bool` is "yes" or "no". A `tuple[str, ...]` has one line for each item.

@@ -54,7 +54,7 @@ def own_power(ctx: Context, bmc: BmcAddress, *, deadline: Deadline | None = None
     try:
         with ctx.bmcs.open(bmc, deadline=deadline or ctx.run.deadline(ctx.fleet.deadlines.bmc)) as session:
             return None if other_machine(ctx, bmc, session) else session.power()
-    except (BmcError, HostError):
+    except BmcError, HostError:
         return None
 
 

@@ -156,7 +156,7 @@ class HostRecords:
                 withdrawn=bool(data.get("withdrawn", False)),
                 medium=bool(data.get("medium", False)),
             )
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             raise HostError(
                 "its local host record cannot be read",
                 fault=HostFault.NOT_READY,

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
-from typing import TypeVar
 
 from metalswarm.advice import by_bmc
 from metalswarm.bmc.interface import Power
@@ -22,7 +21,6 @@ from metalswarm.wait import LOOK_SECONDS, Pending, wait_until
 
 __all__ = ["await_report"]
 
-T = TypeVar("T")
 
 _SSH_SECONDS = 5.0
 _STARTED = Finding(
@@ -32,7 +30,7 @@ _STARTED = Finding(
 )
 
 
-def await_report(
+def await_report[T](
     ctx: Context,
     boot: BootSpec,
     host: str,

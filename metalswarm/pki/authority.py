@@ -207,7 +207,7 @@ class Authority:
         """Return True if this generation of the authority signed `certificate`."""
         try:
             certificate.verify_directly_issued_by(self.parsed)
-        except (ValueError, TypeError, InvalidSignature):
+        except ValueError, TypeError, InvalidSignature:
             return False
         return True
 

@@ -25,7 +25,7 @@ def left_locks(state: Path, stack: str) -> Iterator[Path]:
             owner = json.loads(lock.read_text(encoding="utf-8"))
             if owner["hostname"] == socket.gethostname() and not psutil.pid_exists(int(owner["pid"])):
                 yield lock
-        except (OSError, ValueError, KeyError):
+        except OSError, ValueError, KeyError:
             continue
 
 

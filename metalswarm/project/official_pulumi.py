@@ -40,7 +40,7 @@ def _is_installed() -> bool:
 
     try:
         version = PulumiCommand().version
-    except (OSError, subprocess.CalledProcessError, InvalidVersionError):
+    except OSError, subprocess.CalledProcessError, InvalidVersionError:
         return False
     return version is not None and version.compare(OLDEST_PULUMI) >= 0
 

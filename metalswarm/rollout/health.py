@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
-from typing import TypeVar
 
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.quorum import abandons_data, may_restart
@@ -34,8 +33,6 @@ from metalswarm.wait import Deadline, Pending, wait_until
 
 __all__ = ["NodeHealth"]
 
-
-T = TypeVar("T")
 
 _LOOK_SECONDS = 10.0
 
@@ -223,7 +220,7 @@ class NodeHealth:
         try:
             with leader_api(self._ctx, spec, deadline=self._consul_deadline()) as api:
                 return not has_agent_token(api, spec, spec.secrets(self._ctx))
-        except (ConsulSilent, ConsulRefused):
+        except ConsulSilent, ConsulRefused:
             return False
 
     def _ask_consul(self, spec: MemberSpec) -> tuple[dict[str, str], Voters] | Pending:
@@ -242,7 +239,7 @@ class NodeHealth:
     def _consul_deadline(self) -> Deadline:
         return self._ctx.run.deadline(self._ctx.fleet.deadlines.consul)
 
-    def _until(self, what: str, probe: Callable[[], T | Pending], seconds: float) -> T:
+    def _until[T](self, what: str, probe: Callable[[], T | Pending], seconds: float) -> T:
         return wait_until(
             what,
             probe,

@@ -3,7 +3,7 @@
 import atexit
 import gc
 
-# Python 3.11 collects after every 700, which takes a tenth of the time of the imports.
+# By default Python collects after every 2,000, which slows the imports down.
 _NEW_OBJECTS = 50_000
 
 

@@ -6,7 +6,7 @@ import dataclasses
 import re
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from metalswarm.errors import SettingsError
 from metalswarm.settings.checking.boot import resolve_boot, resolve_install, resolve_systems, with_boot_files
@@ -60,7 +60,6 @@ __all__ = [
 # Source: Portainer's releases: the latest one with long-term support, in December 2026.
 PORTAINER_VERSION = "2.45.3"
 
-T = TypeVar("T")
 
 # Fields of the same name are copied, so that a new setting of a pool needs no line here.
 _OF_POOL = [field.name for field in dataclasses.fields(HostSpec) if field.name in PoolModel.model_fields]
@@ -207,7 +206,7 @@ def _intent(host: str, intent: Intent) -> HostIntent:
     return intent.hosts.get(host) or _NOTHING
 
 
-def _checked(value: T | None) -> T:
+def _checked[T](value: T | None) -> T:
     """Return a value that the checks have guaranteed."""
     if value is None:
         raise AssertionError("settings with problems were resolved")

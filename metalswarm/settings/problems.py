@@ -7,7 +7,7 @@ import json
 import re
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import cache
-from typing import Any, TypeVar
+from typing import Any
 
 from pydantic import TypeAdapter, ValidationError
 from pydantic_core import ErrorDetails
@@ -21,8 +21,6 @@ from metalswarm.settings.values.rules import Rewritten
 
 __all__ = ["PROGRAM", "REMOVE", "Path", "Problems", "spell"]
 
-
-M = TypeVar("M")
 
 _SHOWN = 60
 # Of a kind. A wrong column of a list makes as many problems as it has servers.
@@ -138,7 +136,7 @@ class Problems:
             self.add(key, "has another value where it is nested", "one value", file=file, edit=edit)
         return result
 
-    def read(
+    def read[M](
         self, model: type[M], raw: Any, path: Path, *, file: str | None = None, beside: Collection[str] = ()
     ) -> M | None:
         """Validate `raw`; on errors, add a line for each and return None.

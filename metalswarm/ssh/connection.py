@@ -8,7 +8,6 @@ import socket
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import TypeVar
 
 import asyncssh
 
@@ -78,8 +77,6 @@ async def connected_socket(address: str, port: int, *, seconds: float) -> socket
             return connection
     raise failed or OSError(f"{address} has no IP address")
 
-
-T = TypeVar("T")
 
 # Limits for one connection attempt, in seconds: for the network and for the login.
 _CONNECT_SECONDS = 5.0
@@ -325,7 +322,7 @@ class Connection:
         try:
             async with asyncio.timeout(_OPEN_SECONDS), self.stream(address, port):
                 pass
-        except (TimeoutError, Attempt):
+        except TimeoutError, Attempt:
             return
         except asyncssh.ChannelOpenError as error:
             if is_forbidden(error):
@@ -353,7 +350,7 @@ class Connection:
             with contextlib.suppress(Exception):
                 await asyncio.wait_for(connection.wait_closed(), timeout=1)
 
-    async def _open(self, opening: Callable[[asyncssh.SSHClientConnection], Awaitable[T]]) -> T:
+    async def _open[T](self, opening: Callable[[asyncssh.SSHClientConnection], Awaitable[T]]) -> T:
         for last in (False, True):
             connection = await self.connect()
             try:

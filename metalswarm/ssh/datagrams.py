@@ -138,7 +138,7 @@ class Datagrams:
                     failure = RelayEnded(said[-_TAIL:], ran=True)
         except (NotStarted, asyncssh.ChannelOpenError) as error:
             failure = RelayEnded(f"no command can be started: {error}", ran=True)
-        except (asyncssh.Error, OSError):
+        except asyncssh.Error, OSError:
             pass
         except Exception as error:
             failure = error

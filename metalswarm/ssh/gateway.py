@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import socket
 from collections.abc import Coroutine, Iterator
-from typing import Any, TypeVar
+from typing import Any
 
 import asyncssh
 
@@ -20,7 +20,6 @@ from metalswarm.wait import Deadline, Pending, wait_until
 
 __all__ = ["Gateway", "GatewayFailed"]
 
-T = TypeVar("T")
 
 _CLOSE_SECONDS = 2.0
 _DISCARD = 9
@@ -148,14 +147,14 @@ class Gateway:
                 raise GatewayFailed("the connection was lost") from None
             raise ConnectionError(error.reason) from None
 
-    def _ask(self, work: Coroutine[Any, Any, T], deadline: Deadline) -> T:
+    def _ask[T](self, work: Coroutine[Any, Any, T], deadline: Deadline) -> T:
         """Run work that needs only the jump host."""
         try:
             return self._call(work, deadline)
         except TimeoutError:
             raise GatewayFailed("no answer in time") from None
 
-    def _call(self, work: Coroutine[Any, Any, T], deadline: Deadline) -> T:
+    def _call[T](self, work: Coroutine[Any, Any, T], deadline: Deadline) -> T:
         jump = self._connection.endpoint
         try:
             limited = asyncio.wait_for(work, max(_LEAST_SECONDS, deadline.remaining))

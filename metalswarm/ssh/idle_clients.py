@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Callable, Hashable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass
-from typing import Protocol, TypeVar, cast
+from typing import Protocol, cast
 
 from metalswarm.ssh.connection import TUNNEL_SESSIONS
 
@@ -26,9 +26,6 @@ class Reusable(Protocol):
     @property
     def answered(self) -> float | None:
         """Monotonic time of its last answer; None if it must not be used again."""
-
-
-T = TypeVar("T", bound=Reusable)
 
 
 @dataclass(eq=False)
@@ -50,7 +47,7 @@ class IdleClients:
         self._is_closed = False
 
     @contextmanager
-    def borrow(self, key: Hashable, connect: Callable[[], AbstractContextManager[T]]) -> Iterator[T]:
+    def borrow[T: Reusable](self, key: Hashable, connect: Callable[[], AbstractContextManager[T]]) -> Iterator[T]:
         """Yield an idle client with this key, or else a new one. A client whose block raises is not used again."""
         client = self._take(key) or self._connect(key, connect)
         is_kept = False

@@ -98,7 +98,7 @@ async def client_keys(login: SshLogin) -> AsyncIterator[Sequence[asyncssh.SSHKey
                     [pair for pair in loaded if _is_allowed(pair, allowed)],
                     "the agent holds none of this profile's keys",
                 )
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 seen = "the agent at SSH_AUTH_SOCK does not answer"
         if not pairs:
             passphrase = f"; or {correction(f'metalswarm:passphrase-{login.profile}')}" if login.private else ""

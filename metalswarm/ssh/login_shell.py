@@ -136,7 +136,7 @@ class Shells:
     async def _open_spare(self) -> Shell | None:
         try:
             return await Shell.open(self._connection)
-        except (asyncssh.Error, OSError):
+        except asyncssh.Error, OSError:
             # The next command opens its own session, and reports the error if it lasts.
             self._most = 0
             return None

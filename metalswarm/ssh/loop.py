@@ -7,14 +7,12 @@ import concurrent.futures
 import contextlib
 import threading
 from collections.abc import Coroutine
-from typing import Any, TypeVar
+from typing import Any
 
 from metalswarm.errors import Cancelled
 
 __all__ = ["LoopThread"]
 
-
-T = TypeVar("T")
 
 # Seconds until a blocked thread notices a cancelled run.
 _CANCEL_LATENCY = 0.2
@@ -34,7 +32,7 @@ class LoopThread:
         self._thread: threading.Thread | None = None
         self._closed = False
 
-    def call(self, work: Coroutine[Any, Any, T], *, cancel: threading.Event, host: str | None = None) -> T:
+    def call[T](self, work: Coroutine[Any, Any, T], *, cancel: threading.Event, host: str | None = None) -> T:
         """Run `work` in the loop and return its result. `work` must have its own time limit.
 
         :raises Cancelled: `cancel` was set, and the coroutine has stopped.

@@ -112,7 +112,7 @@ async def execute(
         async with asyncio.timeout(seconds), connection.shell() as shell:
             try:
                 return await _drain(shell, line, stdin, longest)
-            except (asyncio.CancelledError, Overflow):
+            except asyncio.CancelledError, Overflow:
                 # A time-out and a cancelled run both arrive as a cancellation. End the remote process too.
                 await asyncio.shield(end(connection, tag, sudo, seconds=_KILL_SECONDS))
                 raise

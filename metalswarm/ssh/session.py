@@ -12,7 +12,7 @@ from collections.abc import Callable, Coroutine, Hashable, Iterator, Sequence
 from contextlib import AbstractContextManager, AsyncExitStack, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from metalswarm.advice import by_bmc, disk_full, disk_read_only, not_root, on_host
 from metalswarm.errors import HostError, HostFault
@@ -73,9 +73,6 @@ done
 [ "$#" -eq 0 ] || sync -- "$@"
 """
 
-
-T = TypeVar("T")
-R = TypeVar("R", bound=Reusable)
 
 # Messages in the C locale, which every command uses.
 _DISK_FAULTS = (
@@ -212,7 +209,9 @@ class Ssh:
         done = self.script(REMOVE, *paths, timeout=_FILE_SECONDS, check=False)
         return bool(self.checked(done, f"remove {', '.join(paths)}").stdout)
 
-    def borrow(self, key: Hashable, connect: Callable[[], AbstractContextManager[R]]) -> AbstractContextManager[R]:
+    def borrow[R: Reusable](
+        self, key: Hashable, connect: Callable[[], AbstractContextManager[R]]
+    ) -> AbstractContextManager[R]:
         """Use a client that was connected through a tunnel to this host a moment ago, or else connect a new one.
 
         :param key: the same for clients that can replace each other.
@@ -402,7 +401,7 @@ class Ssh:
             next_step=not_root(self.access.host, self.access.user, sudo=True, said=done.stderr) if refused else None,
         )
 
-    def _call(self, work: Coroutine[Any, Any, T]) -> T:
+    def _call[T](self, work: Coroutine[Any, Any, T]) -> T:
         return self._loop.call(work, cancel=self._run.cancel, host=self.access.host)
 
 

@@ -80,7 +80,7 @@ def _data_path(stored: str) -> str:
     """Return the data path address. A file that a power cut has emptied names none."""
     try:
         return str(json.loads(stored).get("DataPathAddr") or "")
-    except (ValueError, AttributeError):
+    except ValueError, AttributeError:
         return ""
 
 

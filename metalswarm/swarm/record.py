@@ -6,7 +6,6 @@ import base64
 import json
 from collections.abc import Callable, Collection, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
-from typing import TypeVar
 
 from metalswarm.consul.api import ConsulApi
 from metalswarm.consul.connect import leader_api, member_api
@@ -106,7 +105,7 @@ def _parse(cluster: str, key: str, text: str) -> BirthRecord:
     try:
         fields = json.loads(text)
         founder, swarm = fields["founder"], fields["swarm"]
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         login = f'eval "$(metalswarm consul {cluster} --policy global-management)"'
         raise ClusterError(
             f"the key {key} in Consul is not a valid swarm record",
@@ -115,8 +114,6 @@ def _parse(cluster: str, key: str, text: str) -> BirthRecord:
         ) from None
     return BirthRecord(str(founder), None if swarm is None else str(swarm))
 
-
-T = TypeVar("T")
 
 # Time limit for the host's own agent, in seconds. After it the servers are asked.
 _OWN_SECONDS = 8.0
@@ -185,13 +182,13 @@ class ReachedRecord:
     def images(self) -> dict[str, list[str]]:
         return self._ask(lambda record: record.images())
 
-    def _ask(self, call: Callable[[ConsulRecord], T]) -> T:
+    def _ask[T](self, call: Callable[[ConsulRecord], T]) -> T:
         if self._is_gone():
             return self._ask_others(call)
         try:
             with self._own_api() as api:
                 return call(self._record(api))
-        except (HostError, ClusterError):
+        except HostError, ClusterError:
             if not self._timeout:
                 raise
         return self._ask_others(call)
@@ -204,7 +201,7 @@ class ReachedRecord:
         facts = self._ctx.fleet.facts(self._spec.host)
         return bool(facts and facts.given_up) or self._ctx.fencing.known(self._spec.host) is not None
 
-    def _ask_others(self, call: Callable[[ConsulRecord], T]) -> T:
+    def _ask_others[T](self, call: Callable[[ConsulRecord], T]) -> T:
         with leader_api(
             self._ctx,
             self._spec,

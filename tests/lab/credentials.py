@@ -44,7 +44,7 @@ class Credential:
         with httpx.Client(verify=tls, timeout=30, trust_env=False, headers=headers) as http:
             try:
                 return http.get(f"https://{stack.address(host)}:{port}{path}")
-            except (httpx.ReadError, httpx.WriteError, httpx.RemoteProtocolError):
+            except httpx.ReadError, httpx.WriteError, httpx.RemoteProtocolError:
                 return None
 
     def ssh(self, stack, host):

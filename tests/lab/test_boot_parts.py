@@ -9,7 +9,6 @@ import os
 import re
 import socket
 import subprocess
-import sys
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -38,6 +37,7 @@ from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.sections.installation import System
 from metalswarm.ssh.pool import SshPool
 from metalswarm.wait import Run
+from tests.host_python import HOST_PYTHON
 from tests.unit.netboot.surveys import ADDRESS, CLIENT, survey
 
 pytestmark = pytest.mark.lab
@@ -112,7 +112,7 @@ def boot_host(tmp_path_factory: pytest.TempPathFactory) -> BootHost:
     system = System(disk.as_uri(), f"sha256:{hashlib.sha256(disk.read_bytes()).hexdigest()}")
     (work / "boot.pyz").write_bytes(boot_program())
     (work / "images.json").write_text(json.dumps([encode(system)]))
-    run(sys.executable, "-I", work / "boot.pyz", "prepare", work / "host", work / "images.json")
+    run(HOST_PYTHON, "-I", work / "boot.pyz", "prepare", work / "host", work / "images.json")
     run("apt-get", "-qq", "-oDPkg::Lock::Timeout=300", "install", "--yes", "--no-install-recommends", "xfsprogs")
     return BootHost(work / "host", disk, system)
 
@@ -135,7 +135,7 @@ def test_an_image_of_an_earlier_version_is_described_once_more(boot_host: BootHo
     known = facts.read_text()
     facts.unlink()
     work = boot_host.disk.parent
-    run(sys.executable, "-I", work / "boot.pyz", "prepare", boot_host.folder, work / "images.json")
+    run(HOST_PYTHON, "-I", work / "boot.pyz", "prepare", boot_host.folder, work / "images.json")
     assert facts.read_text() == known
 
 

@@ -95,7 +95,7 @@ def rpc(members: Members, host: str, *, shown: int, trusted: int) -> bool:
                 return wrapped.recv(1) != b""
         except TimeoutError:
             return True  # it waits for the rest of the request
-        except (ssl.SSLError, OSError):
+        except ssl.SSLError, OSError:
             return False
 
 
@@ -300,7 +300,7 @@ def nodes(members: Members, host: str, key: str) -> tuple[RingNode, ...]:
     try:
         with StackEngine().open(members.ssh(host), key) as api:
             return api.nodes()
-    except (ClusterError, HostError):
+    except ClusterError, HostError:
         return ()
 
 

@@ -43,7 +43,7 @@ def answers(stack: LabStack, host: str, client: ssl.SSLContext) -> bool:
         with httpx.Client(verify=client, timeout=10, trust_env=False) as http:
             # Not /info: it asks the swarm's leader, so it hangs on all managers during the election of a new one.
             return http.get(f"https://{stack.address(host)}:2475/_ping").headers.get("Swarm") == "active/manager"
-    except (httpx.TransportError, ssl.SSLError):
+    except httpx.TransportError, ssl.SSLError:
         return False
 
 
@@ -53,7 +53,7 @@ def consul_answers(stack: LabStack, host: str, acl: int) -> bool:
         return bool(stack.consul("/v1/status/leader", host=host)) and bool(
             stack.consul("/v1/catalog/nodes", host=host, token=token)
         )
-    except (ApiRefusedError, subprocess.TimeoutExpired):
+    except ApiRefusedError, subprocess.TimeoutExpired:
         return False
 
 

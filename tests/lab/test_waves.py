@@ -136,7 +136,7 @@ def sampled(rack: Rack) -> Iterator[Samples]:
                 nodes = observe_view(api).nodes
                 (service,) = api._list("/services")
                 tasks = api.running_tasks(service["ID"])
-        except (MetalError, EngineRefused, EngineSilent):
+        except MetalError, EngineRefused, EngineSilent:
             return False
         # A new leader calls nodes unknown until it has heard of them; that takes nobody away.
         away = (n for n in nodes if not (n.ready or n.unheard) or n.availability != "active")

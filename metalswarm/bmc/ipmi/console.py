@@ -78,7 +78,7 @@ class SerialConsole:
         """Send keys without waiting. Return how many were taken."""
         try:
             return os.write(self._keys, keys)
-        except (BlockingIOError, BrokenPipeError):  # `read` tells why the console has ended
+        except BlockingIOError, BrokenPipeError:  # `read` tells why the console has ended
             return 0
 
     def _start(self, given: dict[str, Any], deadline: Deadline) -> None:

@@ -70,7 +70,7 @@ def parse_fru(image: bytes) -> Fru:
             header[area] = 0
     try:
         fields = _Reader(rawdata=bytes(header) + image[_HEADER_BYTES:]).info
-    except (PyghmiException, IndexError):
+    except PyghmiException, IndexError:
         return Fru()
 
     def text(name: str) -> str:

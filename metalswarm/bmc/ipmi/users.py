@@ -166,7 +166,7 @@ class IpmiAccount:
     def keeps(self, password: str) -> bool | None:
         try:
             code = self.ask(test_password(self._number, password)).code
-        except (NoReply, Unreachable):
+        except NoReply, Unreachable:
             return None
         if code == 0:
             return True
@@ -178,7 +178,7 @@ class IpmiAccount:
     def _numbers(self) -> range:
         try:
             reply = self.ask(GET_USER_ACCESS)
-        except (NoReply, Unreachable):
+        except NoReply, Unreachable:
             reply = None
         most = decode_user_count(reply.data) if reply and not reply.code and reply.data else MOST_USERS
         return range(FIRST_USER, most + 1)
@@ -186,6 +186,6 @@ class IpmiAccount:
     def _name(self, number: int) -> str:
         try:
             reply = self.ask(get_user_name(number))
-        except (NoReply, Unreachable):
+        except NoReply, Unreachable:
             return ""
         return "" if reply.code else decode_user_name(reply.data)

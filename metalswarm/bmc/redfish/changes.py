@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeVar
 
 from metalswarm.bmc.redfish.auth import describe
 from metalswarm.bmc.redfish.connection import RedfishConnection
@@ -13,15 +12,13 @@ from metalswarm.wait import Pending, wait_until
 __all__ = ["etag_of", "store"]
 
 
-T = TypeVar("T")
-
 _ATTEMPTS = 3
 _OUTDATED = (412, 428)  # the resource was changed by somebody else meanwhile
 _SHOWS_WITHIN = 3.0  # seconds until an accepted change must be visible
 _POLL = 0.5
 
 
-def store(
+def store[T](
     connection: RedfishConnection,
     name: str,
     wanted: object,
@@ -58,7 +55,7 @@ def store(
     return seen, answer
 
 
-def _read_back(
+def _read_back[T](
     connection: RedfishConnection,
     name: str,
     wanted: object,

@@ -336,7 +336,7 @@ def _pause_of(answer: Answer) -> float:
         # Compared with the BMC's own clock, which may be wrong.
         until, now = (parsedate_to_datetime(text) for text in (asked, answer.headers.get("date", "")))
         return max(_PAUSE, (until - now).total_seconds())
-    except (TypeError, ValueError, OverflowError):
+    except TypeError, ValueError, OverflowError:
         return _PAUSE
 
 

@@ -62,11 +62,11 @@ class _Stream(httpcore.NetworkStream):
         while True:
             try:
                 return self._socket.recv(max_bytes)
-            except (ssl.SSLWantReadError, BlockingIOError):
+            except ssl.SSLWantReadError, BlockingIOError:
                 self._wire.wait(self._socket, select.POLLIN)
             except ssl.SSLWantWriteError:
                 self._wire.wait(self._socket, select.POLLOUT)
-            except (ssl.SSLEOFError, ssl.SSLZeroReturnError):
+            except ssl.SSLEOFError, ssl.SSLZeroReturnError:
                 return b""
             except OSError as error:
                 raise Hangup(_describe(error)) from None
@@ -76,7 +76,7 @@ class _Stream(httpcore.NetworkStream):
         while left:
             try:
                 left = left[self._socket.send(left) :]
-            except (ssl.SSLWantWriteError, BlockingIOError):
+            except ssl.SSLWantWriteError, BlockingIOError:
                 self._wire.wait(self._socket, select.POLLOUT)
             except ssl.SSLWantReadError:
                 self._wire.wait(self._socket, select.POLLIN)
@@ -269,7 +269,7 @@ class Answer:
         """Parse the body as a JSON object. Empty if it is none, or nested too deeply."""
         try:
             data = json.loads(self.body or b"{}")
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return {}
         return data if isinstance(data, dict) and not _is_deep(data) else {}
 
@@ -387,7 +387,7 @@ class Http:
         wire = Wire(self._endpoint, self._host, limit.within(_CERTIFICATE_SECONDS), shown)
         try:
             stream = wire.connect_tcp(self._name, self._endpoint.port).start_tls(shown.context(), self._name)
-        except (Unreachable, Silence, Hangup, CertificateRefused):
+        except Unreachable, Silence, Hangup, CertificateRefused:
             return
         refused.seen = fingerprint_of(shown.certificate)
         if isinstance(refused, CipherRefused):

@@ -102,10 +102,6 @@ class AnyCertificate(Trust):
         self.certificate = certificate
 
 
-# SSL_OP_LEGACY_SERVER_CONNECT: firmware older than RFC 5746. Python 3.12 names this option.
-_LEGACY_SERVER = 0x4
-
-
 def unverified() -> ssl.SSLContext:
     """Make a TLS context that accepts any certificate. The caller checks it before anything is sent.
 
@@ -116,7 +112,7 @@ def unverified() -> ssl.SSLContext:
     context.verify_mode = ssl.CERT_NONE
     context.minimum_version = ssl.TLSVersion.MINIMUM_SUPPORTED
     context.set_ciphers("DEFAULT:@SECLEVEL=0")
-    context.options |= _LEGACY_SERVER
+    context.options |= ssl.OP_LEGACY_SERVER_CONNECT  # for firmware older than RFC 5746
     return context
 
 

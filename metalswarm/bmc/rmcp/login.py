@@ -7,7 +7,6 @@ import struct
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from enum import IntEnum
-from typing import TypeVar
 
 from metalswarm.bmc.rmcp.packets import (
     CipherSuite,
@@ -226,8 +225,6 @@ def parse_rakp4(payload: bytes, tag: int, console_id: int, suite: CipherSuite) -
     return payload[8 : 8 + suite.check_length]
 
 
-T = TypeVar("T")
-
 # Seconds to wait for an answer before a message is repeated.
 _RESEND = (0.3, 0.6, 1.2, 2.4, 3.0)
 _CLOSE_SESSION = 0x3C
@@ -338,7 +335,7 @@ class Handshake:
         self._tag = (self._tag + 1) & 0xFF
         return self._tag
 
-    def _ask(self, kind: Payload, payload: bytes, parse: Callable[[bytes], T], waits: Iterator[float]) -> T:
+    def _ask[T](self, kind: Payload, payload: bytes, parse: Callable[[bytes], T], waits: Iterator[float]) -> T:
         for until in waits:
             self._wire.send(encode_login(kind, payload))
             for datagram in self._wire.receive(until):

@@ -246,7 +246,7 @@ def _split(sealed: bytes) -> tuple[Label, bytes, bytes]:
             raise ValueError
         fields = json.loads(lines[1])
         label = Label(**{**fields, "kind": BackupKind(fields["kind"])})
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         raise MetalError(
             "this is not a Metalswarm backup",
             seen=repr(sealed[:24]),
@@ -418,7 +418,7 @@ def _is_backup_of(path: Path, owner: str, cluster: str) -> bool:
     try:
         with path.open("rb") as file:
             label = read_label(file.readline(_LABEL_BYTES) + file.readline(_LABEL_BYTES))
-    except (OSError, MetalError):
+    except OSError, MetalError:
         return False
     return (label.owner, label.cluster) == (owner, cluster)
 

@@ -41,7 +41,7 @@ def decrypt_key(file: bytes, unlock_key: str, *, host: str) -> bytes:
         secret = base64.b64decode(unlock_key.strip().removeprefix(_PREFIX) + "==")
         key = serialization.load_pem_private_key(_HEADER.sub(b"", file).replace(b"-----\n\n", b"-----\n"), secret)
         raft = [b"%s: %s\n" % (name, _plain(value, secret)) for name, value in _HEADER.findall(file) if b"raft" in name]
-    except (ValueError, TypeError, CryptoError):
+    except ValueError, TypeError, CryptoError:
         raise PlanRefused(
             "the unlock key does not decrypt the manager's data",
             host=host,

@@ -95,7 +95,7 @@ def plan_restore(ctx: Context, cluster: str, backups: Sequence[Backup]) -> Resto
         recover.refuse_living_swarm(ctx, cluster, host)
     if not founders and len(ctx.fleet.clusters[cluster].hosts) > 1:
         return Restore(tuple(backups))  # a running cluster goes back to earlier data
-    addresses = frozenset().union(*map(voter_addresses, (one.label.kind for one in backups), contents))
+    addresses = frozenset().union(*map(voter_addresses, (one.label.kind for one in backups), contents, strict=True))
     inventory = (*ctx.fleet.unmanaged.values(), *ctx.fleet.hosts.values())
     known = {ctx.fleet.clusters[cluster].access_of(facts).address: facts for facts in inventory}
     members = {host for spec in ctx.fleet.clusters.values() for host in spec.hosts}

@@ -270,7 +270,7 @@ class _Caller:
         """Identify one BMC. Its errors do not affect the others."""
         try:
             return self._ask(found)
-        except (Cancelled, SettingsError):
+        except Cancelled, SettingsError:
             raise
         except Exception as error:
             return [replace(found, trouble=_invalid_answer(error))]
@@ -314,7 +314,7 @@ class _Caller:
             systems = self._over_redfish(found)
         except BmcError as error:
             return replace(found, unread=_cause(found, error))
-        except (Cancelled, SettingsError):
+        except Cancelled, SettingsError:
             raise
         except Exception as error:  # the values read over IPMI remain valid
             return replace(found, unread=_invalid_answer(error))

@@ -82,7 +82,7 @@ def _root(
     try:
         http = Http(resolve(address, port, route), address, address, shown, deadline)
         answer = http.exchange("GET", ROOT, headers={}, body=None, limit=deadline)
-    except (Cancelled, BmcError):  # only a jump host raises the latter
+    except Cancelled, BmcError:  # only a jump host raises the latter
         raise
     except Exception:  # not a Redfish service
         return None
@@ -101,7 +101,7 @@ def parse_root(status: int, body: bytes, certificate: bytes) -> RedfishRoot | No
     """
     try:
         data: Any = json.loads(body)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     if status != 200 or not isinstance(data, dict):
         return None

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TypeVar
 
 from metalswarm.advice import not_root
 from metalswarm.bmc.errors import failure
@@ -66,7 +65,6 @@ from metalswarm.wait import LOOK_SECONDS, Deadline, Run
 __all__ = ["examine", "named", "observe_bmc", "observe_host"]
 
 
-T = TypeVar("T")
 _MailboxCheck = Callable[[Bmc], bool] | None
 
 # BMCs that do not answer may delay others in their subnet. This limits the wait for a session.
@@ -236,7 +234,7 @@ def _log_in_as_update(
     return seen
 
 
-def _try(ask: Callable[[], T]) -> tuple[T | None, Trouble | None]:
+def _try[T](ask: Callable[[], T]) -> tuple[T | None, Trouble | None]:
     try:
         return ask(), None
     except BmcError as error:

@@ -89,7 +89,7 @@ def _literal(text: str) -> Any:
     try:
         with warnings.catch_warnings(action="ignore"):
             value = ast.literal_eval(text)
-    except (ValueError, SyntaxError, TypeError, MemoryError, RecursionError):
+    except ValueError, SyntaxError, TypeError, MemoryError, RecursionError:
         return text
     return value if isinstance(value, str | list | tuple | dict) else text.partition("#")[0].strip()
 

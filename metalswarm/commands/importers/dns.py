@@ -34,6 +34,6 @@ def _look_up(name: str) -> list[str]:
     """Return the addresses of a name, IPv4 first. A loopback address is that of the workstation, and is left out."""
     try:
         found = {ipaddress.ip_address(entry[4][0]) for entry in socket.getaddrinfo(name, None)}
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return []
     return [str(one) for one in sorted(found, key=lambda one: (one.version, one)) if not one.is_loopback]

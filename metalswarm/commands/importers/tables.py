@@ -118,7 +118,7 @@ def read_workbook(content: bytes, file: str, named: Named | None = None) -> Serv
     try:
         book = CalamineWorkbook.from_filelike(BytesIO(content))
         sheets = {
-            sheet.name: book.get_sheet_by_name(sheet.name).to_python(skip_empty_area=False)
+            sheet.name: book.get_sheet_by_name(sheet.name, load_merged_cells=False).to_python(skip_empty_area=False)
             for sheet in book.sheets_metadata
             if sheet.visible is SheetVisibleEnum.Visible and sheet.typ is SheetTypeEnum.WorkSheet
         }

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from concurrent.futures import wait
 from dataclasses import dataclass, field, replace
-from typing import Generic, TypeVar
 
 from metalswarm.commands.status.evicted import SignOfLife, find_sign_of_life
 from metalswarm.commands.status.hardware import BmcVisit, visit_bmc
@@ -34,7 +33,6 @@ from metalswarm.swarm.spec import NodeSpec
 
 __all__ = ["SILENT", "Answer", "HostAnswers", "ask_host", "presence_of", "show_installation", "try_ask"]
 
-T = TypeVar("T")
 
 SILENT = ("unreachable", "refused", "not asked", "installing", "not installed")
 """Conditions of a host whose system answers no question."""
@@ -44,7 +42,7 @@ _BMC_SECONDS = 2.0
 
 
 @dataclass(frozen=True)
-class Answer(Generic[T]):
+class Answer[T]:
     """A value, or the reason why there is none."""
 
     value: T | None = None
@@ -75,7 +73,7 @@ class HostAnswers:
     sign_of_life: SignOfLife | None = None
 
 
-def try_ask(ask: Callable[[], T]) -> Answer[T]:
+def try_ask[T](ask: Callable[[], T]) -> Answer[T]:
     try:
         return Answer(ask())
     except Cancelled:

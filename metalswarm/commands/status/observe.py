@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
-from typing import Any, TypeVar
+from typing import Any
 
 from metalswarm.commands.status.ask_host import (
     SILENT,
@@ -68,8 +68,6 @@ from metalswarm.volumes.inspecting.status import VolumeState, VolumeStatus, obse
 
 __all__ = ["observe_fleet"]
 
-
-T = TypeVar("T")
 
 # Limits for the examination of all hosts, and then of all clusters.
 _HOSTS_SECONDS = 60.0
@@ -284,7 +282,7 @@ def _ask_cluster(
         with leader_api(ctx, spec, deadline=ctx.run.deadline(_LEADER_SECONDS)) as api:
             return read_settled_catalog(api, ready, deadline=last_recheck)
 
-    def ask(hosts: Collection[str], question: Callable[[], T]) -> Answer[T]:
+    def ask[T](hosts: Collection[str], question: Callable[[], T]) -> Answer[T]:
         if not all(ctx.fleet.hosts[name].hold for name in hosts):
             return try_ask(question)
         silent = ClusterError(f"none of its hosts answers: {', '.join(hosts)}", next_step=UP)

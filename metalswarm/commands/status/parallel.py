@@ -6,7 +6,6 @@ import threading
 from collections.abc import Callable, Mapping
 from concurrent.futures import wait
 from dataclasses import replace
-from typing import TypeVar
 
 from metalswarm.context import Context
 from metalswarm.errors import Cancelled, ClusterError
@@ -15,14 +14,12 @@ from metalswarm.wait import Pending, wait_until
 
 __all__ = ["ask_all"]
 
-S = TypeVar("S")
-T = TypeVar("T")
 
 # Time between two lines of progress. A quick answer shows none.
 _QUIET_SECONDS = 3.0
 
 
-def ask_all(
+def ask_all[S, T](
     ctx: Context, what: str, subjects: Mapping[str, S], ask: Callable[[Context, S], T], seconds: float
 ) -> dict[str, T]:
     """Ask about all subjects at the same time. Return the answers by name, without those that took too long.

@@ -242,7 +242,7 @@ def _check_addresses(stacks: Sequence[CheckedStack], services: Sequence[CheckedS
         for name, known, entry in stack.networks():
             try:
                 subnets = [ipaddress.IPv4Network(one.get("subnet"), False) for one in entry["ipam"]["config"]]
-            except (KeyError, TypeError, ValueError):
+            except KeyError, TypeError, ValueError:
                 continue
             # Without the addresses of network, broadcast and gateway, and that of one node's load balancer.
             free = sum(subnet.num_addresses - 3 for subnet in subnets) - 1

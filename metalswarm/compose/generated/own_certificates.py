@@ -69,5 +69,5 @@ def _names(certificate: x509.Certificate) -> tuple[str, ...]:
 def _is_key_of(certificate: x509.Certificate, key: str) -> bool:
     try:
         return load_pem_private_key(key.encode(), None).public_key() == certificate.public_key()
-    except (TypeError, ValueError, UnsupportedAlgorithm):
+    except TypeError, ValueError, UnsupportedAlgorithm:
         return False

@@ -288,7 +288,7 @@ class StacksUpdate:
         kinds = ("services", "volumes", "secrets", "configs")
         found = {kind: {name: one for plan in known.values() for name, one in plan[kind].items()} for kind in kinds}
         # A network cannot move to another stack.
-        networks = ((stack, *each) for stack, plan in known.items() for each in plan["networks"].items())
+        networks = ((stack, name, one) for stack, plan in known.items() for name, one in plan["networks"].items())
         return {**found, "networks": {name: {**one, "stack": stack} for stack, name, one in networks}}
 
     @property

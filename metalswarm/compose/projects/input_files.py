@@ -47,7 +47,7 @@ def describe_input_files(
     try:
         given = {_Reference(file, is_compose_file=True) for file in files} | {_Reference(".env", is_compose_file=False)}
         return sorted(_follow({str(folder.resolve())}, given | {*_references(text.encode())}).items())
-    except (_Unknown, OSError, ValueError, yaml.YAMLError):
+    except _Unknown, OSError, ValueError, yaml.YAMLError:
         return None
 
 

@@ -53,7 +53,7 @@ def find_compose() -> str | None:
         if path := shutil.which(name):
             try:
                 asked = subprocess.run([path, "config", "--help"], capture_output=True, timeout=_SECONDS, check=False)
-            except (OSError, subprocess.TimeoutExpired):
+            except OSError, subprocess.TimeoutExpired:
                 continue
             if _RELATIVE.encode() in asked.stdout:
                 return os.path.abspath(path)

@@ -56,7 +56,7 @@ class Map(dict[Any, Any]):
 class _Loader(RepeatedKeys, yaml.CSafeLoader):
     """A loader that reads each scalar as text, because variables and paths are all that is needed."""
 
-    yaml_implicit_resolvers: dict[str, list[tuple[str, re.Pattern[str]]]] = {}  # noqa: RUF012  (PyYAML's own hook)
+    yaml_implicit_resolvers = {}  # noqa: RUF012  (PyYAML's own hook)
 
 
 def _text(loader: _Loader, node: yaml.ScalarNode) -> Text | None:

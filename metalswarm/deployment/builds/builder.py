@@ -132,7 +132,7 @@ class Builder:
             done = subprocess.run(
                 ["docker", *arguments], env=self.environment, capture_output=True, timeout=_ASK_SECONDS, check=True
             )
-        except (OSError, subprocess.SubprocessError):
+        except OSError, subprocess.SubprocessError:
             return ""
         return done.stdout.decode().strip()
 

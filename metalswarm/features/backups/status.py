@@ -128,7 +128,7 @@ def _gaps(ctx: Context, cluster: ClusterSpec) -> list[Gap] | None:
     try:
         with ReachableManagers(ctx, cluster.id).open(None) as manager:
             swarm = observe_swarm(manager[0], ctx.fleet, cluster.id) if manager else None
-    except (ClusterError, HostError):
+    except ClusterError, HostError:
         return None
     return observe_gaps(ctx, cluster.id, swarm) if swarm else None
 

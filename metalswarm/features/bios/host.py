@@ -72,7 +72,7 @@ class Host(OnHost[Values, Seen]):
         staged, _, boot_id = (self.ssh.read(_NOTE) or b"{}").decode(errors="replace").partition("\n")
         try:
             return dict(json.loads(staged)), bool(boot_id) and boot_id != read_boot_id(self.ssh)
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             return self.spec or {}, False
 
 

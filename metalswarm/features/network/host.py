@@ -26,7 +26,7 @@ class Host(OnHost[NetworkSpec, Seen]):
         try:
             document = yaml.safe_load(content)["network"]
             configured_cards(document)
-        except (yaml.YAMLError, AttributeError, KeyError, TypeError):
+        except yaml.YAMLError, AttributeError, KeyError, TypeError:
             document = {}
         return Seen(document, observe_facts(self.ssh).nics if self.change.expected else None)
 

@@ -35,7 +35,7 @@ def probe_from(ctx: Context, host: str, others: Collection[str]) -> list[str] | 
     """Like :func:`probe`, and also None for a host that does not answer."""
     try:
         return probe(ctx, connect_briefly(ctx, ctx.access(host)), others)
-    except (HostError, SettingsError):
+    except HostError, SettingsError:
         return None
 
 

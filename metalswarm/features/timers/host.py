@@ -8,7 +8,7 @@ from typing import ClassVar
 from metalswarm.advice import Problem, on_host
 from metalswarm.context import Context
 from metalswarm.errors import HostError
-from metalswarm.features.contract import OnHost, Spec
+from metalswarm.features.contract import OnHost
 from metalswarm.features.demotion import postpone_until_demotion
 from metalswarm.features.timers.files import TimerProgram
 from metalswarm.features.timers.plan import TimerState
@@ -21,7 +21,7 @@ from metalswarm.volumes.stock.copies import off_limits
 from metalswarm.wait import Deadline
 
 
-class TimerOnHost(OnHost[Spec, TimerState]):
+class TimerOnHost[Spec](OnHost[Spec, TimerState]):
     program: ClassVar[TimerProgram]
 
     def files(self) -> Mapping[str, str]:

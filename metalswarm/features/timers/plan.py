@@ -6,7 +6,7 @@ from enum import StrEnum
 from typing import ClassVar
 
 from metalswarm.cluster.verdict import Difference
-from metalswarm.features.contract import Feature, Plan, Spec
+from metalswarm.features.contract import Feature, Plan
 
 
 class TimerState(StrEnum):
@@ -17,7 +17,7 @@ class TimerState(StrEnum):
     RUNNING = "is running"
 
 
-class TimerFeature(Feature[Spec, TimerState]):
+class TimerFeature[Spec](Feature[Spec, TimerState]):
     """A feature whose work on a host is started by timers.
 
     :cvar noun: its name in messages about a host.

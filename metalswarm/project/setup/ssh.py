@@ -9,7 +9,6 @@ import subprocess
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import TypeVar
 
 from metalswarm.commands.importers.arguments import read_arguments
 from metalswarm.commands.importers.servers import take_servers
@@ -24,7 +23,6 @@ from metalswarm.wait import Run
 
 __all__ = ["Key", "choose_key", "name_hosts", "user_keys"]
 
-T = TypeVar("T")
 
 _DEDICATED = "metalswarm"
 _PERSONAL = ("id_ed25519", "id_ecdsa", "id_rsa")
@@ -101,7 +99,7 @@ def choose_key(running: Sequence[Access]) -> Key:
     return keys[0] if len(keys) == 1 else _try_keys(keys, log_in)[0]
 
 
-def _try_keys(keys: Sequence[Key], use: Callable[[SshPool], T], refused: Sequence[Key] = ()) -> tuple[Key, T]:
+def _try_keys[T](keys: Sequence[Key], use: Callable[[SshPool], T], refused: Sequence[Key] = ()) -> tuple[Key, T]:
     try:
         with SshPool(Credentials.from_config({"metalswarm:ssh-default": keys[0].text})) as pool:
             return keys[0], use(pool)

@@ -86,5 +86,5 @@ def find_cli() -> CliProcess | None:
         from_plugin = dropwhile(lambda process: not is_plugin(process), (own, *own.parents()))
         cli = next(dropwhile(is_plugin, from_plugin), None)
         return cli and CliProcess(cli.exe(), tuple(cli.cmdline()[1:]), cli.environ().get("PATH"), cli.pid)
-    except (psutil.Error, OSError):
+    except psutil.Error, OSError:
         return None

@@ -69,7 +69,7 @@ class Ending:
     def _follow(self, engine: int) -> None:
         try:
             handle = os.pidfd_open(engine)
-        except (AttributeError, OSError):
+        except AttributeError, OSError:
             never = threading.Event()
             while os.getppid() == engine:
                 never.wait(1.0)

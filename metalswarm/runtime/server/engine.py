@@ -41,7 +41,7 @@ class EngineLog:
         request = engine_pb2.LogRequest(severity=severity, urn=urn or "", message=message, ephemeral=ephemeral)
         try:
             self._connected().Log(request, timeout=_TIMEOUT)
-        except (grpc.RpcError, ValueError):
+        except grpc.RpcError, ValueError:
             return False
         return True
 

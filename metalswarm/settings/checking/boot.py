@@ -71,7 +71,7 @@ def _read_answers(system: SystemModel, path: Path, root: Folder, problems: Probl
     assert system.installer is not None
     try:
         text = (root / system.answers).read_text(encoding="utf-8")
-    except (OSError, ValueError):
+    except OSError, ValueError:
         problems.add(path, "cannot be read", "a text file, relative to the project's directory", value=system.answers)
         return ""
     for line, what in check_answers(system.installer, text, release=system.tree or ""):

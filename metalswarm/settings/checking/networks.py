@@ -9,7 +9,6 @@ import ipaddress
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
-from itertools import islice
 from typing import Any
 
 from metalswarm.settings.spec import EngineRule, Fleet, HostSpec, SwarmSpec
@@ -106,7 +105,7 @@ def wrong_keys(daemon: Mapping[str, Any]) -> Iterator[tuple[str, str, str]]:
     try:
         for pool in daemon.get(_POOLS) or ():
             next(_parts({_POOLS: [pool]}), None)
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         yield _POOLS, "is not a list of address pools", "a list like [{base: 172.26.0.0/16, size: 24}]"
 
 
@@ -213,7 +212,7 @@ def overlays(swarm: SwarmSpec, workloads: Mapping[str, Any]) -> dict[str, Networ
     declared = (workloads.get("networks") or {}).items()
     names = ["ingress", *(name for name, network in declared if not (network or {}).get("subnet"))]
     pool = ipaddress.ip_network(swarm.address_pool)
-    parts = islice(pool.subnets(new_prefix=max(swarm.subnet_size, pool.prefixlen)), len(names))
+    parts: Iterable[Network] = pool.subnets(new_prefix=max(swarm.subnet_size, pool.prefixlen))
     return dict(zip(names, parts, strict=False))
 
 

@@ -6,7 +6,7 @@ import ssl
 from collections.abc import Callable, Hashable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from metalswarm.settings.access import Access, BmcAddress, BmcProtocol, IpmiDriver, Jump
 from metalswarm.settings.models.inventory_model import (
@@ -174,9 +174,6 @@ def bmc_defaults(rack: RackModel, common: BmcDefaults) -> BmcDefaults:
 
 def _protocol(*defaults: BmcDefaults) -> BmcProtocol:
     return next((one.protocol for one in defaults if one.protocol), BmcProtocol.IPMI)
-
-
-T = TypeVar("T")
 
 
 @dataclass
@@ -380,6 +377,6 @@ def _login(access: Access) -> Hashable:
     return access.login_address, access.port, access.jump
 
 
-def _first(*values: T | None) -> T:
+def _first[T](*values: T | None) -> T:
     """Return the first value that is not None."""
     return next(value for value in values if value is not None)

@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path as Folder
-from typing import Any, TypeVar
+from typing import Any
 
 from pydantic import BaseModel, TypeAdapter, ValidationError
 
@@ -50,14 +50,10 @@ def merge(under: Mapping[str, Any], over: Mapping[str, Any]) -> dict[str, Any]:
     return merged
 
 
-M = TypeVar("M", bound=BaseModel)
-S = TypeVar("S")
-
-
 _NAME: TypeAdapter[str] = TypeAdapter(Name)
 
 
-def read_section(
+def read_section[S](
     model: type[S], data: Mapping[str, Any], path: Path, problems: Problems, file: str | None = None
 ) -> S | None:
     """Read the map under the last key of `path`. A missing one is empty, an invalid one is None."""
@@ -65,7 +61,7 @@ def read_section(
     return problems.read(model, {} if raw is None else raw, path, file=file)
 
 
-def read_entries(
+def read_entries[M: BaseModel](
     model: type[M],
     data: Mapping[str, Any],
     section: str,
@@ -103,14 +99,14 @@ def read_entries(
     return entries
 
 
-def _sound_part(model: type[M], raw: Any) -> M | None:
+def _sound_part[M: BaseModel](model: type[M], raw: Any) -> M | None:
     try:
         return model.model_validate(raw)
     except ValidationError as error:
         wrong = {detail["loc"][0] for detail in error.errors() if detail["loc"]}
     try:
         return model.model_validate({key: value for key, value in raw.items() if key not in wrong})
-    except (ValidationError, AttributeError):
+    except ValidationError, AttributeError:
         return None
 
 

@@ -36,8 +36,9 @@ TIME = re.compile(r"\d{4}-\d\d?-\d\d? \d\d:\d\d:\d\d(\.\d+)? [-+]\d{4} \S+")
 
 # 10,000 hosts with all their data take half of it. To read it takes 1 GB of memory.
 _LARGEST = 8 * 2**20
-# libyaml has no limit, and would end the whole program.
+# Older versions of libyaml have no limit, and would end the whole program.
 _DEEPEST = 100
+_TOO_DEEP = "is nested too deeply"
 # 10,000 hosts have 50 each. Aliases can make more of a few lines.
 _MOST_VALUES = 500_000
 
@@ -67,11 +68,14 @@ def check_depth(text: str) -> None:
             raise SettingsError([f"has too many values; allowed: {_MOST_VALUES}"])
         depth += isinstance(event, yaml.CollectionStartEvent) - isinstance(event, yaml.CollectionEndEvent)
         if depth > _DEEPEST:
-            raise SettingsError(["is nested too deeply"])
+            raise SettingsError([_TOO_DEEP])
 
 
 def explain(text: str, error: yaml.YAMLError) -> SettingsError:
     """Return the problem of a text that is no YAML, with its line."""
+    # libyaml reads ahead, so it can reach its own limit before `check_depth` does.
+    if getattr(error, "problem", None) == "exceeded maximum nesting depth":
+        return SettingsError([_TOO_DEEP])
     mark = getattr(error, "problem_mark", None)
     read = text.splitlines()[: mark.line + 1] if mark else []
     for number, line in enumerate(read, 1):
@@ -123,7 +127,7 @@ class SettingsLoader(RepeatedKeys, yaml.CSafeLoader):
     In YAML 1.1, `off` is false, 007 is octal, and some MAC addresses are numbers in base 60.
     """
 
-    yaml_implicit_resolvers: dict[str, list[tuple[str, re.Pattern[str]]]] = {}  # noqa: RUF012  (PyYAML's own hook)
+    yaml_implicit_resolvers = {}  # noqa: RUF012  (PyYAML's own hook)
     # No setting is binary, and an error could not show it.
     yaml_constructors = {  # noqa: RUF012
         tag: make for tag, make in yaml.SafeLoader.yaml_constructors.items() if tag != "tag:yaml.org,2002:binary"
@@ -226,7 +230,7 @@ def load_yaml(text: str, loads: type[CloudConfigLoader | SettingsLoader]) -> tup
             loader.dispose()
     except yaml.YAMLError as error:
         raise explain(text, error) from None
-    except (ValueError, KeyError, AttributeError):
+    except ValueError, KeyError, AttributeError:
         # PyYAML's constructors raise these for `!!int abc`, or for a number with thousands of digits.
         raise SettingsError(["is not YAML: a value does not fit its tag, or a number is too long"]) from None
     if _count(data, {}) > _MOST_VALUES:

@@ -267,7 +267,7 @@ class Credentials:
         text, source = self._find(seed_name(number), None)
         try:
             seed = base64.b64decode(text.strip(), validate=True)
-        except (binascii.Error, ValueError):
+        except binascii.Error, ValueError:
             seed = b""
         if len(seed) != SEED_BYTES:
             _refuse(source, f"is not a seed; allowed: {SEED_BYTES} bytes in base64 (openssl rand -base64 {SEED_BYTES})")

@@ -32,7 +32,7 @@ def _authority(text: str) -> str:
 
     try:
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=text)
-    except (ssl.SSLError, TypeError, ValueError):
+    except ssl.SSLError, TypeError, ValueError:
         raise problem("is not a certificate", "its text in PEM format", shown=False) from None
     return text
 

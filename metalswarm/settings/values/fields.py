@@ -190,7 +190,7 @@ def _host_key(value: str) -> str:
     kind, blob = [*(parts if parts[:1] and parts[0] in _KEY_TYPES else parts[1:]), "", ""][:2]
     try:
         inner = base64.b64decode(blob, validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         inner = b""
     if kind not in _KEY_TYPES or inner[4 : 4 + len(kind)] != kind.encode():
         raise problem(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 from metalswarm.advice import on_host, restart_docker
 from metalswarm.cluster.quorum import may_remove
@@ -18,10 +18,7 @@ from metalswarm.wait import Deadline, Pending, wait_until
 __all__ = ["ask_role", "await_down", "await_node", "change", "demote", "prune", "remove", "rewrite", "set_availability"]
 
 
-T = TypeVar("T")
-
-
-def _patiently(probe: Callable[[], T | Pending]) -> Callable[[], T | Pending]:
+def _patiently[T](probe: Callable[[], T | Pending]) -> Callable[[], T | Pending]:
     """Let a probe outlast a leader election, during which the managers refuse every call.
 
     The error of a manager that has been demoted is raised, so that the caller asks another one.

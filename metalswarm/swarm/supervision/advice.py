@@ -95,7 +95,7 @@ def read_swarm(api: DockerApi, fleet: Fleet | None = None, cluster: str = "") ->
     settings = settings_of(fleet, fleet.clusters.get(cluster)) if fleet else {}
     try:
         return SwarmServices(api.services(), nodes=read_candidates(api), manager=api.host, **settings)
-    except (EngineSilent, EngineUnready):  # the manager stopped after the error that needs an advice
+    except EngineSilent, EngineUnready:  # the manager stopped after the error that needs an advice
         return SwarmServices(manager=api.host, **settings)
 
 

@@ -71,7 +71,7 @@ def read_known(fleet: Fleet, cluster: str, root: Path) -> Known:
     """
     try:
         return decode(Known, json.loads(_path(fleet, cluster, root).read_text(encoding="utf-8")))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return Known()
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Collection, Mapping, Sequence
-from typing import TypeVar
 
 from metalswarm.actions import Action, Verb
 from metalswarm.compose.services.volumes import HERE, VOLUME_LABEL, bound_volumes, with_volumes
@@ -23,8 +22,6 @@ from metalswarm.wait import Pending, wait_until
 
 __all__ = ["Record"]
 
-T = TypeVar("T")
-
 
 class Record:
     """The volumes of one cluster. Each call waits for a manager, and can be repeated. Use it in one thread.
@@ -37,7 +34,7 @@ class Record:
         self.ctx, self.cluster, self.swarm, self.peers = ctx, cluster, swarm, peers
         self._managers = ReachableManagers(ctx, cluster, peers=peers)
 
-    def ask(self, call: Callable[[DockerApi], T | Pending]) -> T:
+    def ask[T](self, call: Callable[[DockerApi], T | Pending]) -> T:
         """Call a manager. Repeat the call after an election, or after a simultaneous change."""
 
         def probe() -> T | Pending:

@@ -110,7 +110,7 @@ def _copy(host: str, line: str) -> Copy | None:
         return None
     try:
         marker = decode(Marker, json.loads(text))
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         marker = Marker()
     has_data = bool(filled or (is_pin(volume) and marker.lineage))
     return Copy(host, volume, directory, has_data, marker if marker.lineage else None)

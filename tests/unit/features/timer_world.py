@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import os
 import subprocess
-import sys
 import tempfile
 import threading
 from datetime import UTC, datetime
@@ -18,6 +17,7 @@ import pytest
 from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL, jobs_in
 from metalswarm.cluster.timer_records import ENDED
 from metalswarm.features.timers.engine import Engine
+from tests.host_python import HOST_PYTHON
 
 MIDNIGHT = int(datetime(2026, 1, 1, tzinfo=UTC).timestamp())
 
@@ -59,7 +59,7 @@ class World:
         for path, text in program.sources.items():
             self.write(path, text.replace('"/run/', f'"{self.root}/run/').replace('"/var/', f'"{self.root}/var/'))
         flags, folder = program.units[f"{program.unit}.service"].split("python3 ")[1].split()[:2]
-        done = subprocess.run([sys.executable, flags, f"{self.root}{folder}"], capture_output=True, text=True)
+        done = subprocess.run([HOST_PYTHON, flags, f"{self.root}{folder}"], capture_output=True, text=True)
         assert (done.returncode, done.stderr) == (0, "")
         return done.stdout
 

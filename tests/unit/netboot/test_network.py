@@ -19,6 +19,7 @@ from metalswarm.netboot.archive import boot_program
 from metalswarm.netboot.server.dhcp import DhcpRequest, Sender
 from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.sections.installation import BootSpec, Dhcp
+from tests.host_python import HOST_PYTHON
 from tests.waiting import wait_for
 
 pytestmark = pytest.mark.skipif(
@@ -84,7 +85,7 @@ class Network:
         (self.folder / "known").write_text(f"{MAC},set:metalswarm,10.99.0.11\n")
         (self.folder / "boot.pyz").write_bytes(boot_program())
         (self.folder / "service.json").write_text(json.dumps(encode(BootSpec("eno2", None, dhcp, "10.99.0.0/24"))))
-        program = ["env", f"NOTIFY_SOCKET={self.folder.parent}/notify", sys.executable, "-I", f"{self.folder}/boot.pyz"]
+        program = ["env", f"NOTIFY_SOCKET={self.folder.parent}/notify", HOST_PYTHON, "-I", f"{self.folder}/boot.pyz"]
         return self.start(*program, "serve", str(self.folder), "--until-eof")
 
     def ask(self, mac: str, kind: int, *options: bytes) -> None:

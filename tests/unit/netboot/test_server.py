@@ -7,7 +7,6 @@ import json
 import os
 import socket
 import subprocess
-import sys
 import threading
 import time
 import urllib.error
@@ -30,6 +29,7 @@ from metalswarm.netboot.server.prepare import _check_disk, _published_digest, _u
 from metalswarm.netboot.task import ARMED_SECONDS, InstallTask
 from metalswarm.settings.codec import encode
 from metalswarm.settings.sections.installation import BootSpec, Dhcp, System
+from tests.host_python import HOST_PYTHON
 
 MAC, OTHER = "52:54:00:00:00:01", "52:54:00:00:00:02"
 IMAGE = System("https://files/a.qcow2", "sha256:0")
@@ -41,7 +41,7 @@ HARDWARE = "serial=S1\nmac=eth0 52:54:00:00:00:01\ndisk=vda|20971520|1|"
 def test_the_program_runs_without_any_package(tmp_path: Path) -> None:
     program = tmp_path / "boot.pyz"
     program.write_bytes(boot_program())
-    done = subprocess.run([sys.executable, "-I", "-S", program, "serve", "--help"], capture_output=True, text=True)
+    done = subprocess.run([HOST_PYTHON, "-I", "-S", program, "serve", "--help"], capture_output=True, text=True)
     assert "--until-eof" in done.stdout, done.stderr
 
 

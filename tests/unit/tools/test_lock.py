@@ -41,10 +41,11 @@ def test_every_package_has_sums_and_no_host_is_named() -> None:
     assert "://" not in LOCK
 
 
-def test_engine_and_sdk_have_one_version() -> None:
+def test_the_engine_that_is_built_is_the_oldest_that_projects_allow() -> None:
+    from metalswarm.project.new_project import OLDEST_PULUMI
     from tools.pulumi import VERSION as PULUMI_VERSION
 
-    assert f"\npulumi=={PULUMI_VERSION} " in LOCK
+    assert PULUMI_VERSION == OLDEST_PULUMI
     assert f"pulumi/pkg/v3 v{PULUMI_VERSION}" in (ROOT / "tools/go/pulumi/go.mod").read_text()
 
 

@@ -17,7 +17,7 @@ DEBIAN = Machine(
     system="Debian GNU/Linux 13 (trixie)",
     debian=True,
     root=True,
-    python=(3, 13),
+    python=(3, 15),
     refused="",
     disk=40,
     memory=7.8,
@@ -44,6 +44,7 @@ def test_a_machine_that_lacks_nothing_runs_the_demo() -> None:
         (replace(DEBIAN, refused="control groups are read-only"), "control groups are read-only"),
         (replace(DEBIAN, memory=1.9), "1.9 GB of memory"),
         (replace(DEBIAN, system="Ubuntu 22.04.5 LTS", python=(3, 10)), "Python 3.10"),
+        (replace(DEBIAN, python=(3, 14)), "Python 3.14, needed is 3.15"),
     ],
 )
 def test_where_it_can_never_run_it_shows_the_command_for_a_container(machine: Machine, seen: str) -> None:

@@ -9,7 +9,6 @@ import re
 import socketserver
 import ssl
 import subprocess
-import sys
 import threading
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
@@ -33,6 +32,7 @@ from metalswarm.features.https.spec import HttpsRole
 from metalswarm.features.notify.tick import CERTIFICATE_FAULTS
 from metalswarm.settings.sections.https import HttpsSpec
 from tests.acme import Knot, Page, Pebble, listens, running, self_signed, visit
+from tests.host_python import HOST_PYTHON
 from tests.waiting import wait_for
 from tools.acme import traefik
 
@@ -173,7 +173,7 @@ class Manager:
         for path, text in PROGRAM.items():
             write_file(self.home / Path(path).relative_to(HOME), text)
         (self.home / "token").write_text(f"X-Consul-Token: {cluster.token(https=True)}\n")
-        self._command = [sys.executable, "-IS", str(self.home)]
+        self._command = [HOST_PYTHON, "-IS", str(self.home)]
         self.timer, self._proxy = cluster.enter_context(ExitStack()), cluster.enter_context(ExitStack())
         self.restart_proxy()
         self.configure()
