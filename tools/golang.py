@@ -15,13 +15,13 @@ from tools.releases import DOWNLOAD_ERRORS, Release
 # The sums are from versions.json of github.com/docker-library/golang.
 RELEASE = Release(
     "go",
-    "1.26.7",
+    "1.27.5",
     "https://dl.google.com/go/go{version}.{platform}.tar.gz",
     {
-        ("Linux", "x86_64"): ("linux-amd64", "ffb5f8de10c62550dfddab66b36b57030721e0a44a3218e9e1181d7b59f121ca"),
-        ("Linux", "aarch64"): ("linux-arm64", "5a4ec883379d51ee9ce1040d5e87f8d35e20387574dd8c947feb01eabc3c1b37"),
-        ("Darwin", "x86_64"): ("darwin-amd64", "92e8b34bff3c89ab16404c595669ac8cb004cc2f676dcbd1f5b87a6b8def3b47"),
-        ("Darwin", "arm64"): ("darwin-arm64", "020a1e8224811be75163e920bc77e0926a1390a6aeea19bdcf23f74b9d749f6d"),
+        ("Linux", "x86_64"): ("linux-amd64", "174b28eaedab04ef98bf14ee72d24122d14f66fcde618c76028b61d9f88fff91"),
+        ("Linux", "aarch64"): ("linux-arm64", "6646f0fca41f88090aef3ebbfc2b93a80b33c329f16f8a140302809eea0ebbdb"),
+        ("Darwin", "x86_64"): ("darwin-amd64", "830cfc7aa9cac957f03908131bee2a0e0e5d5b22f1596e2b5dcdd8740e1ee597"),
+        ("Darwin", "arm64"): ("darwin-arm64", "fc3e42ad253316ca380b8c79650e5949a2070035240bcba14020400eef19d2b0"),
     },
     nested=True,
 )
@@ -40,7 +40,7 @@ def go_variables(module: Path) -> dict[str, str]:
             "PATH": f"{root / 'bin'}{os.pathsep}{os.environ.get('PATH', os.defpath)}",
             # The user's settings of these two belong to another Go.
             "GOROOT": str(root),
-            # conda-forge can be some patch releases behind go.mod. Go then fetches and verifies the newer one.
+            # conda-forge can be some releases behind go.mod. Go then fetches and verifies the newer one.
             "GOTOOLCHAIN": "auto",
             # conda-forge's build has no default C compiler.
             "CC": os.environ.get("CC") or "cc",
@@ -97,4 +97,4 @@ def _download(folder: Path) -> None:
         say(f"getting Go from conda-forge, because Go {RELEASE.version} cannot be downloaded ({error})")
         root.rmdir()
         # This package also has its GOROOT in `go`, and needs no C library.
-        install_from_conda_forge(f"go-nocgo={RELEASE.version.rpartition('.')[0]}", folder)
+        install_from_conda_forge("go-nocgo>=1.26", folder)

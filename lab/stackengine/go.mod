@@ -1,3 +1,3 @@
 module metalswarm/lab/stackengine
 
-go 1.25
+go 1.27.0
