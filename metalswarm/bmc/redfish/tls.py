@@ -69,9 +69,12 @@ class Trust:
         if self.fingerprint:
             return unverified()
         try:
-            return ssl.create_default_context(cafile=self.ca)
+            context = ssl.create_default_context(cafile=self.ca)
         except OSError as error:
             raise CertificateRefused(f"cannot read the CA certificate {self.ca}: {error.strerror or error}") from None
+        # The strict mode refuses authorities that curl and browsers accept, such as one from `openssl req -x509`.
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+        return context
 
     def check(self, certificate: bytes) -> None:
         """Compare the certificate with the pinned one.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ssl
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
@@ -45,7 +46,11 @@ class Repository:
 
     def __init__(self, api: str, name: str, token: str, graphql: str = "") -> None:
         self._api, self._graphql = api.rstrip("/"), graphql
+        tls = httpx.create_ssl_context()
+        # The strict mode refuses a team's own authority that git and the runner accept.
+        tls.verify_flags &= ~ssl.VERIFY_X509_STRICT
         self._client = LoggedClient(
+            verify=tls,
             base_url=f"{self._api}/repos/{name}/",
             headers={
                 "Authorization": f"Bearer {token}",
