@@ -43,8 +43,8 @@ test-lab:  ## tests on virtual servers of one directory: make test-lab FOLDER=me
 test-histories: venv  ## 10,000 random histories of a simulated cluster; SEED=10000 takes the next ones
 	@$(VENV)/python -m tests.simulator --histories 10000 --seed $(or $(SEED),0) --jobs 2
 
-# These released scripts are copied to hosts or into projects, where even a new comment is a change. Add none.
-UNCHECKED_SCRIPTS := features/floating/floating features/network/trial project/workflows/ci \
+# These released scripts are copied to hosts, where even a new comment is a change. Add none.
+UNCHECKED_SCRIPTS := features/floating/floating features/network/trial \
 	$(addprefix netboot/ram/,build drivers init) \
 	$(addprefix netboot/server/,boot_order common end entries inspect install installer layout) \
 	$(addprefix netboot/server/,metalswarm-disks others packages seed)

@@ -3,9 +3,18 @@
 # The packages stay on the runner: .venv becomes a link to them.
 set -eu
 cd "$(dirname "$0")/.."
+# GitHub's own runners have an older python3, and the newer ones in their tool cache.
+for python in python3 python3.15 "${RUNNER_TOOL_CACHE:-}"/Python/3.15.*/*/bin/python3 ""; do
+    if [ -z "$python" ]; then
+        echo "this runner has no Python 3.15 or newer
+  next: install it on the runner, so that the job's PATH has it as python3 or python3.15" >&2
+        exit 1
+    fi
+    "$python" -c 'import sys; sys.exit(sys.version_info < (3, 15))' 2>/dev/null && break
+done
 # Python replaces the ~, also without HOME.
 # shellcheck disable=SC2088
-environment=$(python3 -c '
+environment=$("$python" -c '
 import hashlib, os, re, sys
 
 def read(path):
@@ -19,11 +28,12 @@ print(os.path.abspath(os.path.expanduser(sys.argv[1])), name, sep="/python-")
 ' "${METALSWARM_CACHE:-${XDG_CACHE_HOME:-~/.cache}/metalswarm}")
 mkdir -p "$environment"
 # Another job may make the same one.
+# shellcheck disable=SC2094
 (
     # The lock lasts until this subshell closes the directory. macOS has no command for it.
-    python3 -c 'import fcntl; fcntl.flock(9, fcntl.LOCK_EX)'
+    "$python" -c 'import fcntl; fcntl.flock(9, fcntl.LOCK_EX)'
     if ! [ -e "$environment/complete" ]; then
-        python3 -m venv --clear "$environment"
+        "$python" -m venv --clear "$environment"
         "$environment/bin/python" -m pip install --quiet --disable-pip-version-check --requirement requirements.txt
         touch "$environment/complete"
     fi
