@@ -13,6 +13,7 @@ from metalswarm.docker.open_files import LOW_LIMIT, RAISE_LIMIT, may_drop
 from metalswarm.docker.spec import ACCEPTS_HOSTS, REFUSE_HOSTS, EngineSpec, moved_data
 from metalswarm.docker.store import hidden_images, store_left_by
 from metalswarm.errors import PlanRefused
+from metalswarm.paths import path_exists
 from metalswarm.pki.renewal import ENGINE_RENEW_DAYS, is_due
 from metalswarm.providers.features import FeatureResource
 from metalswarm.providers.properties import pinned_access, spec_of
@@ -100,7 +101,7 @@ class DockerEngineProvider(FeatureResource):
         )
         closes = ("refuses_hosts",) if news.get("refuse_host_certificates") and _accepts_hosts(olds, news) else ()
         mark = process.data(str(news["owner"])).reconfigured(str(news["host"]))
-        ahead = ("reconfigured",) if olds.get("reconfigured") or mark.exists() else ()
+        ahead = ("reconfigured",) if olds.get("reconfigured") or path_exists(mark) else ()
         return (*stopped, *undone, *renewal, *changed, *closes, *ahead, *super().drift(olds, news))
 
     def foresee(self, olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:

@@ -15,6 +15,7 @@ from typing import Any
 import pulumi
 import yaml
 
+from metalswarm.paths import is_file
 from metalswarm.settings.codec import encode
 from metalswarm.settings.secrets.saved_secrets import OURS
 from metalswarm.settings.secrets.secrecy import NAMES, Secrecy, secure_values
@@ -45,7 +46,7 @@ def stack_file_secrecy() -> Secrecy:
     if not pulumi.runtime.is_config_secret(_FLEET):
         return Secrecy()
     path = Path(f"Pulumi.{pulumi.get_stack()}.yaml")
-    file = (yaml.safe_load(path.read_bytes()) if path.is_file() else None) or {}
+    file = (yaml.safe_load(path.read_bytes()) if is_file(path) else None) or {}
     config = file.get("config") or {}
     document = json.loads(pulumi.Config("metalswarm").require("fleet"))
     values = [one for one in secure_values(config.get(_FLEET, config.get("fleet")), document) if one is not document]

@@ -15,6 +15,7 @@ from metalswarm.components.internal.fleet import BuiltFleet, Waits, build_fleet
 from metalswarm.components.internal.inputs import Secrets, read_secrets
 from metalswarm.components.internal.secrecy import stack_file_secrecy
 from metalswarm.errors import MetalError, PlanRefused
+from metalswarm.paths import is_file
 from metalswarm.providers.applied_settings import AppliedSettings
 from metalswarm.runtime.command.cli_process import find_cli
 from metalswarm.runtime.command.selected import for_stack
@@ -49,7 +50,7 @@ def read_settings(document: Any, secrecy: Secrecy | None = None) -> tuple[Fleet,
         _refuse_watch()
         fleet = load_fleet(document, root=Path.cwd(), owner=owner)
         secrets = read_secrets(fleet)
-        envrc = Path(".envrc").read_text(encoding="utf-8") if Path(".envrc").is_file() else ""
+        envrc = Path(".envrc").read_text(encoding="utf-8") if is_file(Path(".envrc")) else ""
         ignored = warn_of_ignored(Path(f"Pulumi.{pulumi.get_stack()}.yaml"))
         of_shell = advice(fleet, os.environ, parallel_operations(), envrc)
         for line in (*ignored, *exposure_warnings(fleet), *of_shell, *warnings(fleet)):

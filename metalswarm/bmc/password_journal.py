@@ -16,6 +16,7 @@ from metalswarm.bmc.ipmi.users import LONGEST_PASSWORD
 from metalswarm.cluster.verdict import Refuse
 from metalswarm.errors import BmcFault, MetalError
 from metalswarm.local.local_files import needed, reason
+from metalswarm.paths import path_exists
 from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Deadline, Pending, wait_until
@@ -117,7 +118,7 @@ class Records:
 
     def forget(self, host: str) -> None:
         path = self._path(host)
-        if path.exists():
+        if path_exists(path):
             path.unlink()
             self._flush_folder()
 

@@ -17,6 +17,7 @@ from metalswarm.commands.adopt.settings import AdoptOptions, adopted
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault, InputError, SettingsError
 from metalswarm.local.local_files import check_folder, create_files, refuse_existing
+from metalswarm.paths import is_dir
 from metalswarm.project.new_project import missing_parts, name_for, program_edits
 from metalswarm.project.pulumi_cli import find_project, project_name
 from metalswarm.settings.access import Access, Jump, with_port
@@ -122,7 +123,7 @@ def _project(root: Path) -> tuple[str, dict[Path, str], list[str]]:
     :raises SettingsError: the folder does not exist, cannot be written, or is inside a project.
     """
     quoted = shlex.quote(str(root))
-    if not root.is_dir():
+    if not is_dir(root):
         problem = f"--root = {root}: is not a directory; allowed: an existing directory"
         raise SettingsError([problem], next_step=f"`mkdir -p {quoted}`")
     project = find_project(root.resolve())

@@ -17,6 +17,7 @@ import typer
 
 from metalswarm.commands.review.markdown import fenced
 from metalswarm.errors import InputError, MetalError
+from metalswarm.paths import path_exists
 from metalswarm.project.git import AS_CI, add_git_setting, git
 from metalswarm.project.official_pulumi import install_pulumi
 from metalswarm.project.process import METALSWARM, run
@@ -117,7 +118,7 @@ def _merge(folder: Path, base: str) -> None:
         )
     if git(folder, "rev-parse", "HEAD") != before:
         script = folder / "tools" / "ci.sh"
-        again = (str(script),) if script.exists() else (*METALSWARM, "ci")
+        again = (str(script),) if path_exists(script) else (*METALSWARM, "ci")
         os.execv(again[0], [*again, *sys.argv[2:]])
 
 

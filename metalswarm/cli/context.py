@@ -22,6 +22,7 @@ from metalswarm.docker.config import tls_context
 from metalswarm.errors import InputError, MetalError
 from metalswarm.features.floating.spec import candidates
 from metalswarm.logs.logged_http import LoggedClient
+from metalswarm.paths import path_exists
 from metalswarm.pki.authority import Authority, trusted
 from metalswarm.pki.certificates import client_certificate
 from metalswarm.pki.expiry import EXPIRED, expiries_of, renewal_step
@@ -253,7 +254,7 @@ def _checked_name(name: str) -> str:
 
 def _refuse_foreign(path: Path, name: str, owner: str, cluster: str) -> None:
     """Refuse to replace the context of another program or stack, whose users would then work on this cluster."""
-    if not path.exists():
+    if not path_exists(path):
         return
     try:
         found = json.loads(path.read_text())

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from metalswarm.cli.interrupt import begin_run
+from metalswarm.paths import is_dir, is_file, path_exists
 
 if TYPE_CHECKING:
     from metalswarm.commands.discover.match import Known
@@ -95,7 +96,7 @@ def discover(
     spec = ScanOptions(
         credentials, port, redfish_port, float(rate), timeout, ca=ca, trust_shown=trust_shown, jump_name=jump
     )
-    files = list(dict.fromkeys([*(inventory or []), *([write] if write and write.exists() else [])]))
+    files = list(dict.fromkeys([*(inventory or []), *([write] if write and path_exists(write) else [])]))
     service = _boot_service(boot, subnet, credentials)
     found, written = _discover(
         ranges or [], spec, files, write, hosts=hosts, update=update, stack=stack, service=service
@@ -148,10 +149,10 @@ def _discover(
     from metalswarm.ssh.pool import SshPool
 
     addresses = parse_ranges(ranges)
-    if spec.ca is not None and not spec.ca.is_file():
+    if spec.ca is not None and not is_file(spec.ca):
         raise InputError([f"--ca = {spec.ca}: is not a file; allowed: a CA certificate in PEM"])
     # A new project has no `inventory` yet. Any other missing directory may be a typo.
-    if write is not None and not write.parent.is_dir() and write.parent != Path("inventory"):
+    if write is not None and not is_dir(write.parent) and write.parent != Path("inventory"):
         raise InputError(
             [f"--write = {write}: there is no directory {write.parent}; allowed: a file in an existing directory"]
         )
@@ -200,7 +201,7 @@ def _check_files(write: Path | None, updated: list[Path]) -> None:
     if write is not None:
         check_writable(write, "--write")
     for file in updated:
-        if file.exists():
+        if path_exists(file):
             check_writable(file, "--inventory")
 
 

@@ -16,6 +16,7 @@ from metalswarm.cli.arguments import check_name
 from metalswarm.errors import InputError
 from metalswarm.local.local_files import create_files, refuse_existing
 from metalswarm.local.manual import settings_page
+from metalswarm.paths import path_exists
 from metalswarm.project import server_list
 from metalswarm.project.ci_files import ci_files, repository_steps
 from metalswarm.project.encrypted_settings import decrypt_settings
@@ -370,7 +371,7 @@ def _stack_of(stack_file: Path) -> str:
 
 def _has_settings(stack_file: Path) -> bool:
     problems = Problems()
-    content = read_yaml(stack_file, stack_file.name, problems) if stack_file.exists() else None
+    content = read_yaml(stack_file, stack_file.name, problems) if path_exists(stack_file) else None
     problems.raise_if_any()
     return bool(fleet_of((content or {}).get("config")))
 
@@ -412,7 +413,7 @@ def _set_up(request: _Request, commands: list[str], key: Key | None) -> None:
 
 def _stack_commands(request: _Request, secrets: Iterable[str], logins: Collection[str] = ()) -> list[str]:
     """Return the commands that create the stack and store the secrets that its file lacks."""
-    stack, exists = request.qualified_stack, request.stack_file.exists()
+    stack, exists = request.qualified_stack, path_exists(request.stack_file)
     before = request.stack_file.read_text(encoding="utf-8") if exists else ""
     # To store a seed again would replace it.
     missing = [name for name in secrets if f"metalswarm:{name}:" not in before]

@@ -19,6 +19,7 @@ from metalswarm.commands.review.markdown import render, shorten
 from metalswarm.commands.review.pull_request import Repository
 from metalswarm.commands.status.last_update import was_updated
 from metalswarm.errors import InputError, MetalError, SettingsError
+from metalswarm.paths import path_exists
 from metalswarm.project.git import git, worktree
 from metalswarm.project.process import run
 from metalswarm.project.stack import Stack, check_stack_file, project_folder, pulumi_path, selected_stack
@@ -156,7 +157,7 @@ def _preview(folder: Path, stack: str) -> Preview:
         # Without this variable, the CLI has no option `--event-log`. Pulumi's Automation API sets it too.
         environment = {**os.environ, "PULUMI_DEBUG_COMMANDS": "true"}
         code, output = run(command, folder=folder, environment=environment, capture=True)
-        events = map(json.loads, log.read_text(encoding="utf-8").splitlines()) if log.exists() else ()
+        events = map(json.loads, log.read_text(encoding="utf-8").splitlines()) if path_exists(log) else ()
         found = read_preview(events)
     if found is None:
         Stack(stack, folder).state()  # if the state cannot be read, this error has the cure

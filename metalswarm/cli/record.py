@@ -19,6 +19,7 @@ from metalswarm.commands.discover.write import check_writable
 from metalswarm.commands.doctor.record import ORIGIN, record_bmc
 from metalswarm.errors import BmcError, BmcFault, InputError
 from metalswarm.local.local_files import write_file
+from metalswarm.paths import path_exists
 from metalswarm.project.stack import Stack, open_context, open_stack
 from metalswarm.settings.access import BmcAddress, BmcProtocol
 from metalswarm.settings.spec import Deadlines
@@ -45,7 +46,7 @@ def save_recording(file: Path, targets: list[str], direct: DirectAccess, stack: 
         allowed = "one BMC's IP address or one host of the inventory, as in `--record bmc.json 10.9.1.11`"
         raise InputError([f"--record = {file}: is followed by {' '.join(targets) or 'no BMC'}; allowed: {allowed}"])
     check_writable(file, "--record")
-    if file.exists() and file.stat().st_size and ORIGIN.encode() not in file.read_bytes():
+    if path_exists(file) and file.stat().st_size and ORIGIN.encode() not in file.read_bytes():
         raise InputError([f"--record = {file}: would be overwritten; allowed: a new file, or an earlier recording"])
     (target,) = targets
     recording = _of_address(target, direct, stack) if _is_address(target) else _of_host(target, stack)

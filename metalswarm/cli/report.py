@@ -12,6 +12,7 @@ import typer
 from metalswarm.cli.status import observe_stack
 from metalswarm.errors import InputError
 from metalswarm.local.local_files import write_file
+from metalswarm.paths import is_dir
 
 __all__ = ["app"]
 
@@ -38,7 +39,7 @@ def report(
     from metalswarm.logs.update_log import read_logs
     from metalswarm.project.pulumi_cli import project_folder
 
-    if output and not output.parent.is_dir():
+    if output and not is_dir(output.parent):
         raise InputError(
             [f"--output = {output}: {output.parent} is not a directory; allowed: a file in an existing directory"]
         )

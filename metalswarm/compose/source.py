@@ -20,6 +20,7 @@ from metalswarm.compose.syntax.newer_forms import awaited_services, find_refused
 from metalswarm.compose.syntax.variables import escape, find_faults, substitute
 from metalswarm.errors import SettingsError
 from metalswarm.masking import BY_CHANCE, Mask, as_variables
+from metalswarm.paths import is_file
 from metalswarm.settings.problems import Path as Place
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.reading.yaml_files import decode
@@ -193,7 +194,7 @@ def secret_values(spec: DockerStackSpec, values: Mapping[str, str], problems: Pr
 def variables_in(path: Path) -> frozenset[str]:
     """Return the names in a file of variables; none if it is missing or unreadable."""
     try:
-        text = read_file(path).decode(errors="replace") if path.is_file() else ""
+        text = read_file(path).decode(errors="replace") if is_file(path) else ""
     except OSError:
         return frozenset()
     return frozenset(re.findall(r"^\s*(?:export\s+)?(\w+)\s*[=:]", text, re.MULTILINE))

@@ -16,6 +16,7 @@ from typing import Any
 
 from metalswarm.docker.image import configuration_digest, image_ids
 from metalswarm.errors import InputError, MetalError
+from metalswarm.paths import path_exists
 
 __all__ = ["LocalImages", "find_images"]
 
@@ -62,7 +63,7 @@ def find_images(given: str) -> LocalImages:
     :raises InputError: there is neither, or the image has no name.
     """
     path = Path(given)
-    return _in_archive(given, path) if path.exists() else _in_daemon(given)
+    return _in_archive(given, path) if path_exists(path) else _in_daemon(given)
 
 
 def _in_archive(given: str, path: Path) -> LocalImages:

@@ -9,6 +9,7 @@ from pathlib import Path
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault
 from metalswarm.host.connection import connect
+from metalswarm.paths import path_exists
 from metalswarm.ssh.session import Ssh
 
 __all__ = ["MEASURES", "keep_speeds", "kept_speeds", "measure_hosts"]
@@ -90,7 +91,7 @@ def measure_hosts(ctx: Context, hosts: Sequence[str]) -> dict[str, dict[str, int
 
 def kept_speeds(path: Path) -> dict[str, dict[str, int]]:
     """Read the result of the last measurement; empty without one."""
-    return dict(json.loads(path.read_text(encoding="utf-8"))) if path.exists() else {}
+    return dict(json.loads(path.read_text(encoding="utf-8"))) if path_exists(path) else {}
 
 
 def keep_speeds(path: Path, speeds: Mapping[str, Mapping[str, int]]) -> None:

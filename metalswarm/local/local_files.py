@@ -13,6 +13,7 @@ from textwrap import indent
 import yaml
 
 from metalswarm.errors import SettingsError
+from metalswarm.paths import is_dir, is_file, path_exists
 from metalswarm.settings.data_folder import DataFolder
 
 __all__ = [
@@ -96,7 +97,7 @@ def left_behind(data: DataFolder, root: Path) -> SettingsError | None:
     :param root: as for :func:`check_data`.
     """
     before = DataFolder.of(root, data.owner)
-    left = [path for path in (before.records, before.backups, before.journal) if path.exists()]
+    left = [path for path in (before.records, before.backups, before.journal) if path_exists(path)]
     if _is_usual(data, root) or not left:
         return None
     names = [_below(path, before) for path in left]
@@ -119,12 +120,12 @@ def _move(before: DataFolder, after: DataFolder) -> str:
     """Return the command that moves a stack's data. Of two host records, the newer one stays."""
     old, new = shlex.quote(str(before.path)), shlex.quote(str(after.path))
     steps = [f"cd {old}"]
-    folders = [_below(path, before) for path in (before.records, before.backups) if path.exists()]
+    folders = [_below(path, before) for path in (before.records, before.backups) if path_exists(path)]
     if folders:
         steps.append(f"find {' '.join(folders)} -type f -exec sh -ec '{_COPY_NEWER}' {new} {{}} +")
-    journals = [_below(before.journal, before)] if before.journal.exists() else []
+    journals = [_below(before.journal, before)] if path_exists(before.journal) else []
     for journal in journals:
-        if after.journal.exists():
+        if path_exists(after.journal):
             # The last line for a resource counts, and the journal in the new folder is younger.
             steps.append(f"(echo && cat {new}/{journal}) >>{journal}")
         folder = f"{new}/{_below(before.journal.parent, before)}"
@@ -145,7 +146,7 @@ def check_folder(folder: Path, purpose: str, *, files: bool = True) -> None:
     :raises SettingsError: the folder, or a parent that exists, is not writable.
     """
     existing = next(each for each in (folder, *folder.absolute().parents) if os.path.lexists(each))
-    if not existing.is_dir():
+    if not is_dir(existing):
         file = shlex.quote(str(existing))
         raise SettingsError(
             [f"{existing}: is not a directory; allowed: a directory, or no file at all"],
@@ -169,7 +170,7 @@ def write_file(path: Path, text: str) -> None:
     draft = draft_of(path)
     try:
         draft.write_text(text, encoding="utf-8")
-        if path.exists():
+        if path_exists(path):
             draft.chmod(path.stat().st_mode & 0o777)
         draft.replace(path)
     finally:
@@ -195,7 +196,7 @@ def _written_by_pulumi(path: Path) -> str | None:
 
     None for another file.
     """
-    if not path.is_file():
+    if not is_file(path):
         return None
     text = path.read_text(encoding="utf-8", errors="replace")
     try:
@@ -228,7 +229,7 @@ def create_files(texts: Mapping[Path, str]) -> None:
     :raises SettingsError: a file exists.
     """
     refuse_existing(*texts)
-    before = {path: path.read_text(encoding="utf-8") for path in texts if path.exists()}
+    before = {path: path.read_text(encoding="utf-8") for path in texts if path_exists(path)}
     kept = {path: _written_by_pulumi(path) or "" for path in texts}
     created: list[Path] = []
     try:

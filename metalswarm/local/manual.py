@@ -5,6 +5,8 @@ from __future__ import annotations
 import sysconfig
 from pathlib import Path
 
+from metalswarm.paths import is_file
+
 __all__ = ["manual", "settings_page"]
 
 _CHECKOUT = Path(__file__).resolve().parents[2] / "docs"
@@ -18,7 +20,7 @@ def manual(page: str, folder: Path | None = None) -> str:
     :param page: its path in the manual, for example `failures/recovery.md`.
     :param folder: where the path is read; None for the current folder. Pages elsewhere get an absolute path.
     """
-    path = (_CHECKOUT if (_CHECKOUT / page).is_file() else _INSTALLED) / page
+    path = (_CHECKOUT if is_file(_CHECKOUT / page) else _INSTALLED) / page
     folder = (folder or Path.cwd()).resolve()
     return str(path.relative_to(folder) if path.is_relative_to(folder) else path)
 

@@ -13,6 +13,7 @@ from metalswarm.errors import HostError, SettingsError
 from metalswarm.local.local_files import is_locked, needed, reason
 from metalswarm.machine.records import Entry, HostRecords
 from metalswarm.machine.spec import MachineSpec, generation_of
+from metalswarm.paths import path_exists
 from metalswarm.settings.data_folder import DataFolder
 from metalswarm.settings.spec import Fleet
 from metalswarm.wait import Pending, Run, wait_until
@@ -68,7 +69,7 @@ def read_unsaved(data: DataFolder) -> dict[str, UnsavedChange]:
     :raises SettingsError: the journal exists, but this user cannot read it.
     """
     try:
-        if is_locked(data.lock) or not data.journal.exists():
+        if is_locked(data.lock) or not path_exists(data.journal):
             return {}
         with data.journal.open(encoding="utf-8") as file:
             return read_lines(file)

@@ -21,6 +21,7 @@ from metalswarm.host.service import ensure_active, ensure_unit, remove_unit
 from metalswarm.netboot.archive import boot_program
 from metalswarm.netboot.server.dnsmasq import find_address
 from metalswarm.netboot.task import PORT
+from metalswarm.paths import path_exists
 from metalswarm.script_files import read_script
 from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.sections.installation import LOOPBACK, BootMethod, BootSpec, Dhcp, System
@@ -248,7 +249,7 @@ def _refuse_other_stack(ctx: Context, ssh: Ssh, boot: BootSpec) -> None:
 def keep_serving(ctx: Context, boot: BootSpec) -> None:
     """Start a prepared service on this workstation if it does not run. systemd does it on another host."""
     folder = _folder(ctx, boot)
-    if boot.access is None and Path(folder, "service.json").exists():
+    if boot.access is None and path_exists(Path(folder, "service.json")):
         ctx.shared(_Services).get(boot).start(folder)
 
 

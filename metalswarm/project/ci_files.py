@@ -11,6 +11,7 @@ from pathlib import Path
 from metalswarm.commands.review.approval import LABEL
 from metalswarm.errors import SettingsError
 from metalswarm.local.manual import manual
+from metalswarm.paths import path_exists
 from metalswarm.project.checkout import CHECKOUT
 
 __all__ = ["ci_files", "repository_steps"]
@@ -26,7 +27,7 @@ def ci_files(root: Path) -> dict[Path, str]:
     """
     project = root.resolve()
     # Forges look for workflows only there.
-    top = next((folder for folder in (project, *project.parents) if (folder / ".git").exists()), project)
+    top = next((folder for folder in (project, *project.parents) if path_exists(folder / ".git")), project)
     workflows = Path(os.path.relpath(top)) / ".github" / "workflows"
     script = shlex.quote(os.path.relpath(project / _SCRIPT, top))
     texts = files("metalswarm.project").joinpath("workflows")
@@ -63,7 +64,7 @@ def repository_steps(root: Path) -> list[str]:
     return [
         "For pull requests, in the repository on GitHub, Gitea or Forgejo:",
         "  1. Register a Linux runner that reaches hosts and BMCs, with the label self-hosted. On Gitea and Forgejo,",
-        "     give it the label ubuntu-24.04 too. It must be able to install requirements.txt.",
+        "     give it the label ubuntu-24.04 too. It needs Python 3.15, and must be able to install requirements.txt.",
         "  2. Create a directory on the runner for data that stays, and name it in the stack file, as in",
         "     `folder: /srv/metalswarm`.",
         "  3. Set the secret PULUMI_CONFIG_PASSPHRASE, and the variable PULUMI_BACKEND_URL: the address at which the",

@@ -15,6 +15,7 @@ from typing import Any
 import yaml
 
 from metalswarm.errors import SettingsError
+from metalswarm.paths import path_exists
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.reading.yaml_files import read_yaml
 
@@ -82,7 +83,7 @@ def missing_parts(
     folder: Path, *, repair: bool = False, own_program: bool = False
 ) -> tuple[dict[Path, str], list[str]]:
     """Return the result of :func:`complete_project` for a Pulumi project, and of :func:`new_project` elsewhere."""
-    if (folder / "Pulumi.yaml").exists():
+    if path_exists(folder / "Pulumi.yaml"):
         return complete_project(folder, repair=repair)
     return new_project(folder, own_program=own_program)
 
@@ -133,7 +134,7 @@ def complete_project(folder: Path, *, repair: bool = False) -> tuple[dict[Path, 
     if named:
         # A copy of an example names the plugin, but does not have it.
         if Path(str(named[0].get("path"))) != Path("plugin") or (
-            (folder / "plugin" / _LAUNCHER).exists() and not repair
+            path_exists(folder / "plugin" / _LAUNCHER) and not repair
         ):
             return {}, []
         texts, commands = _environment(folder, toolchain, venv)
@@ -153,8 +154,8 @@ def _detect_options(folder: Path, options: Mapping[str, Any], *, has_metalswarm:
         return {}
     root = folder.resolve()
     for tool, lock in _LOCK_FILES.items():
-        if found := next((each for each in (root, *root.parents) if (each / lock).exists()), None):
-            if found != root and has_metalswarm and (root / "requirements.txt").exists():
+        if found := next((each for each in (root, *root.parents) if path_exists(each / lock)), None):
+            if found != root and has_metalswarm and path_exists(root / "requirements.txt"):
                 return {"toolchain": "pip"}
             if found != root and tool == "uv" and not options.get("virtualenv"):
                 return {"toolchain": tool, "virtualenv": os.path.relpath(found / ".venv", root)}
@@ -165,7 +166,7 @@ def _detect_options(folder: Path, options: Mapping[str, Any], *, has_metalswarm:
 def program_edits(folder: Path) -> list[str]:
     """Return a shell comment with the edit without which an existing program ignores the hosts of a stack file."""
     program = folder / "__main__.py"
-    ignores = program.exists() and b"metalswarm" not in program.read_bytes()
+    ignores = path_exists(program) and b"metalswarm" not in program.read_bytes()
     return ["# In __main__.py, add the lines `import metalswarm` and `metalswarm.run()`"] if ignores else []
 
 
@@ -194,7 +195,7 @@ def _environment(folder: Path, toolchain: str = "pip", venv: str = ".venv") -> t
     """
     launcher = folder / "plugin" / _LAUNCHER
     text = files("metalswarm.project").joinpath("launcher", _LAUNCHER).read_text("utf-8")
-    texts = {} if launcher.exists() else {launcher: text}
+    texts = {} if path_exists(launcher) else {launcher: text}
     commands = []
     lists = {
         "requirements.txt": {"metalswarm": _requirement()},
@@ -207,14 +208,14 @@ def _environment(folder: Path, toolchain: str = "pip", venv: str = ".venv") -> t
         lists[".envrc"] = {**_VARIABLES, "poetry env": 'export PATH="$(poetry env info --path)/bin:$PATH"'}
     for file, lines in lists.items():
         path = folder / file
-        if path.exists():
+        if path_exists(path):
             before = re.sub(r"(?m)^\s*#.*", "", _read(path))
             if missing := [line for word, line in lines.items() if word not in before and line not in before]:
                 commands.append(_append(path, missing))
         else:
             texts[path] = "".join(f"{line}\n" for line in lines.values())
-    if "requirements.txt" in lists and not (folder / venv / "bin/metalswarm").exists():
-        create = "" if (folder / venv / "bin/pip").exists() else f"python3 -m venv {shlex.quote(venv)} && "
+    if "requirements.txt" in lists and not path_exists(folder / venv / "bin/metalswarm"):
+        create = "" if path_exists(folder / venv / "bin/pip") else f"python3 -m venv {shlex.quote(venv)} && "
         commands.append(f"{create}{shlex.quote(venv)}/bin/pip install -r requirements.txt")
     return texts, [*commands, LOAD_ENVRC]
 

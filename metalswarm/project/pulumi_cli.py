@@ -11,6 +11,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from metalswarm.errors import SettingsError
+from metalswarm.paths import path_exists
 from metalswarm.project.checkout import CHECKOUT, GET_PULUMI
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.reading.yaml_files import read_yaml
@@ -66,9 +67,9 @@ def find_project(start: Path) -> Path | None:
     :raises SettingsError: the nearest project file has the other ending that Pulumi accepts.
     """
     for folder in (start, *start.parents):
-        if (folder / "Pulumi.yaml").exists():
+        if path_exists(folder / "Pulumi.yaml"):
             return folder
-        if (other := folder / "Pulumi.yml").exists():
+        if path_exists(other := folder / "Pulumi.yml"):
             raise SettingsError(
                 [f"{other}: is not read by Metalswarm; allowed: Pulumi.yaml"],
                 next_step="rename it and its stack files from .yml to .yaml",
@@ -109,7 +110,7 @@ def check_stack_file(folder: Path, stack: str) -> None:
     :raises SettingsError: naming both.
     """
     file = folder / f"Pulumi.{stack.split('/')[-1]}.yaml"
-    if file.exists():
+    if path_exists(file):
         problems = Problems()
         read_yaml(file, file.name, problems)
         problems.raise_if_any()
@@ -211,13 +212,13 @@ def _cure(said: str, folder: Path, stack: str) -> str:
         # Without `metadata=skip`, a run that is killed while it writes the state can leave a file that Pulumi refuses.
         login = '`mkdir -p ~/metalswarm-state && pulumi login --non-interactive "file://$HOME/metalswarm-state?metadata=skip"`'
         other = f"log in to the directory or bucket with the stack's state. For a new directory: {login}"
-        return f"for the demo {load_demo}; or {other}" if demo.exists() else other
+        return f"for the demo {load_demo}; or {other}" if path_exists(demo) else other
     if any(words in said for words in ("no stack selected", "no stack named", "a stack name may")):
         return _select(folder, stack)
     if "passphrase" in said.lower():
-        if demo.exists() and stack in ("dev", "metal"):
+        if path_exists(demo) and stack in ("dev", "metal"):
             return load_demo
-        if "incorrect" not in said and Path(PASSPHRASE_FILE).expanduser().exists():
+        if "incorrect" not in said and path_exists(Path(PASSPHRASE_FILE).expanduser()):
             return f"`export PULUMI_CONFIG_PASSPHRASE_FILE={PASSPHRASE_FILE}`"
         return f"`{_TYPE_PASSPHRASE}`, then type the stack's passphrase"
     if "failed to load checkpoint" in said and (commands := _repair_state(folder)):
@@ -261,7 +262,7 @@ def _newest_copy(state: Path, stack: Path) -> Path | None:
     :param stack: file of the stack.
     """
     backups = state / "backups" / stack.relative_to(state / "stacks").with_suffix("")
-    copies = [path for path in (stack.with_name(f"{stack.name}.bak"), *backups.glob("*.json")) if path.exists()]
+    copies = [path for path in (stack.with_name(f"{stack.name}.bak"), *backups.glob("*.json")) if path_exists(path)]
     return next((path for path in sorted(copies, key=lambda path: -path.stat().st_mtime_ns) if is_json(path)), None)
 
 
@@ -276,7 +277,7 @@ def is_json(path: Path) -> bool:
 
 def set_passphrase() -> str:
     """Return the command that gives Pulumi the passphrase of an existing stack."""
-    if Path(PASSPHRASE_FILE).expanduser().exists():
+    if path_exists(Path(PASSPHRASE_FILE).expanduser()):
         return f"`export PULUMI_CONFIG_PASSPHRASE_FILE={PASSPHRASE_FILE}`"
     return f"type the stack's passphrase after `{_TYPE_PASSPHRASE}`"
 

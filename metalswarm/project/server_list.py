@@ -18,6 +18,7 @@ from metalswarm.commands.importers.read import read_list
 from metalswarm.commands.importers.servers import Server, Taken, lacking, take_servers
 from metalswarm.errors import InputError, SettingsError
 from metalswarm.local.local_files import write_file
+from metalswarm.paths import path_exists
 from metalswarm.settings.access import BmcProtocol, with_port
 from metalswarm.settings.load import fleet_of
 from metalswarm.settings.problems import Problems
@@ -93,7 +94,7 @@ def inventories_of(stack_file: Path, root: Path) -> list[str]:
 
     :raises SettingsError: its file cannot be read.
     """
-    if not stack_file.exists():
+    if not path_exists(stack_file):
         return []
     problems = Problems()
     fleet = fleet_of((read_yaml(stack_file, stack_file.name, problems) or {}).get("config"))

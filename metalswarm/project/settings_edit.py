@@ -20,6 +20,7 @@ from metalswarm.commands.status.last_update import fleet_of_program
 from metalswarm.errors import HostError, InputError, SettingsError
 from metalswarm.local.local_files import write_file
 from metalswarm.machine.records import HostRecords
+from metalswarm.paths import path_exists
 from metalswarm.project.encrypted_settings import decrypt_settings
 from metalswarm.project.stack import Stack
 from metalswarm.settings.load import FLEET_KEY, fleet_of, load_stack, load_stack_file
@@ -60,7 +61,7 @@ class StackSettings:
         found = Stack(stack)
         folder = found.folder
         path = folder / f"Pulumi.{found.short_name}.yaml"
-        if not path.exists():
+        if not path_exists(path):
             files = ", ".join(sorted(file.name for file in folder.glob("Pulumi.*.yaml")))
             raise InputError(
                 [f"{path.name}: does not exist; allowed: a stack with a configuration, here {files or 'none'}"]

@@ -20,6 +20,7 @@ from metalswarm.commands.environments.sharing import (
 from metalswarm.commands.environments.states import Environment, read_environments
 from metalswarm.errors import SettingsError
 from metalswarm.parallel import in_parallel
+from metalswarm.paths import is_file
 from metalswarm.pki.seed_traces import SeedTraces, seed_mark
 from metalswarm.project.pulumi_cli import ask_pulumi
 from metalswarm.project.stack import Stack
@@ -81,7 +82,7 @@ def describe_sharing(folder: Path, fleets: Mapping[str, Fleet]) -> Iterator[str]
 
 
 def _has_stored_seed(file: Path) -> bool:
-    content = read_yaml(file, file.name, Problems()) if file.is_file() else None
+    content = read_yaml(file, file.name, Problems()) if is_file(file) else None
     return bool({"metalswarm:seed", "seed"} & set((content or {}).get("config") or ()))
 
 

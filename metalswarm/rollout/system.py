@@ -22,6 +22,7 @@ from metalswarm.features.contract import OnHost, Step
 from metalswarm.features.host import change_features
 from metalswarm.features.plan import Changes
 from metalswarm.host.service import observe_unit
+from metalswarm.paths import path_exists
 from metalswarm.rollout.comeback import finish
 from metalswarm.rollout.hooks import due_hooks, resume_hooks, run_drained, waiting_hooks
 from metalswarm.rollout.node import RolledNode
@@ -160,7 +161,7 @@ class _Engine(Step):
         return ""
 
     def _is_changed(self) -> bool:
-        return self._mark.exists() or self.ssh.read(RECONFIGURED) is not None
+        return path_exists(self._mark) or self.ssh.read(RECONFIGURED) is not None
 
     def _note_change(self) -> None:
         self.ssh.write(RECONFIGURED, "", mode=0o600)

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from metalswarm.errors import SettingsError
+from metalswarm.paths import is_file
 from metalswarm.settings.checking.boot import resolve_boot, resolve_install, resolve_systems, with_boot_files
 from metalswarm.settings.checking.checks import check, purpose_of
 from metalswarm.settings.checking.exposure import exposure_warnings
@@ -330,7 +331,7 @@ def warn_of_ignored(path: Path) -> list[str]:
 
     `validate` refuses them. An update does not, because release 0.4 accepts them.
     """
-    text = path.read_text(encoding="utf-8-sig", errors="replace") if path.is_file() else ""
+    text = path.read_text(encoding="utf-8-sig", errors="replace") if is_file(path) else ""
     return [
         f"{path.name}: `{key}` has no effect, because Pulumi ignores it outside `config`\n"
         f"  next: move `{key}` below `{FLEET_KEY}` in the stack file"
@@ -345,7 +346,7 @@ def _as_written(document: Mapping[str, Any], path: Path) -> Mapping[str, Any]:
     :param path: of the stack file. The document may be from another place.
     """
     # To read the file takes as long as to check its settings, and most have no such number.
-    if not path.is_file() or not _OTHER_NOTATION.search(path.read_bytes()):
+    if not is_file(path) or not _OTHER_NOTATION.search(path.read_bytes()):
         return document
     problems = Problems()
     config = (read_yaml(path, path.name, problems, StackLoader) or {}).get("config")

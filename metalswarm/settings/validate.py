@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from metalswarm.errors import InputError, SettingsError
+from metalswarm.paths import is_file
 from metalswarm.settings.checking.networks import network_conflicts
 from metalswarm.settings.load import FLEET_KEY, Decrypt, load_stack
 from metalswarm.settings.models.inventory_model import InventoryModel
@@ -235,7 +236,7 @@ def _project_of(path: Path) -> Path:
     folder = Path(os.path.realpath(path)).parent
     if _STACK_NAME.fullmatch(path.name):
         return folder
-    return next((above for above in (folder, *folder.parents) if (above / "Pulumi.yaml").is_file()), folder)
+    return next((above for above in (folder, *folder.parents) if is_file(above / "Pulumi.yaml")), folder)
 
 
 def natural(name: str) -> list[tuple[int, str]]:

@@ -16,6 +16,7 @@ from typing import Any
 import yaml
 
 from lab.spec import LabSpec
+from metalswarm.paths import is_dir, path_exists
 from metalswarm.settings.data_folder import DataFolder
 from metalswarm.settings.secrets.credentials import SEED_BYTES
 
@@ -113,7 +114,7 @@ class Demo:
 
     @property
     def exists(self) -> bool:
-        return self.env_file.exists()
+        return path_exists(self.env_file)
 
     def prepare(self, *, docker: Path, ssh_key: Path, bmc_login: Path) -> None:
         """Write the files that are missing. Secrets are made once; the other files are written again.
@@ -150,14 +151,14 @@ class Demo:
         A backup cannot be opened without the demo's seed, and the next demo starts with empty disks.
         """
         for trace in self.traces if self.exists else ():
-            if trace.is_dir():
+            if is_dir(trace):
                 shutil.rmtree(trace)
             else:
                 trace.unlink(missing_ok=True)
         for folder in {trace.parent for trace in self.traces}:
-            if folder.is_dir() and not any(folder.iterdir()):
+            if is_dir(folder) and not any(folder.iterdir()):
                 folder.rmdir()
-        if self.folder.exists():
+        if path_exists(self.folder):
             shutil.rmtree(self.folder)
 
     def variables(self) -> dict[str, str]:
@@ -169,7 +170,7 @@ class Demo:
 
 
 def _write_once(path: Path, text: str) -> None:
-    if not path.exists():
+    if not path_exists(path):
         _write(path, text + "\n")
 
 

@@ -16,6 +16,7 @@ from metalswarm.commands.discover.scan import Discovery
 from metalswarm.errors import InputError, SettingsError
 from metalswarm.local.local_files import draft_of, write_file
 from metalswarm.local.manual import settings_page
+from metalswarm.paths import path_exists
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.reading.inventory import read_inventory
 from metalswarm.settings.writing.edit import child, with_entries
@@ -263,7 +264,7 @@ class _Drafts:
                 instead=bmc_map(each.found, self.profile, self.ca),
                 system=each.found.slot,
             )
-        if self.to is not None and self.to.exists():
+        if self.to is not None and path_exists(self.to):
             before = texts.get(self.to) or self.to.read_text(encoding="utf-8")
             if lines:
                 texts[self.to] = add_entries(before, lines, file=str(self.to))
@@ -322,7 +323,7 @@ def check_writable(path: Path, what: str) -> None:
     new = draft_of(path)
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
-        if path.exists():
+        if path_exists(path):
             path.read_bytes()
         new.touch()
         new.unlink()

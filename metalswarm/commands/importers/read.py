@@ -15,6 +15,7 @@ from metalswarm.commands.importers.documents import read_document, read_document
 from metalswarm.commands.importers.rows import ServerList
 from metalswarm.commands.importers.tables import read_table, read_workbook
 from metalswarm.errors import InputError, SettingsError
+from metalswarm.paths import is_dir
 from metalswarm.settings.reading.inventory import MOST_HOSTS
 from metalswarm.settings.reading.yaml_files import MARKS, ForeignLoader, load_yaml
 
@@ -33,7 +34,7 @@ def read_list(path: Path, named: Named | None = None) -> ServerList:
     """
     file = path.name
     try:
-        if path.is_dir():
+        if is_dir(path):
             raise InputError(
                 [f"{path}: is a directory; allowed: a file"],
                 next_step=f"for Ansible's directory, `ansible-inventory --list -i {path} > servers.json` writes a file",
@@ -52,7 +53,7 @@ def read_list(path: Path, named: Named | None = None) -> ServerList:
         raise InputError([f"{file}: has no servers; allowed: a list with at least one"])
     if len(found.rows) > MOST_HOSTS:
         raise InputError([f"{file}: has {len(found.rows)} servers; allowed: at most {MOST_HOSTS}"])
-    beside = [name for name in ("group_vars", "host_vars") if (path.parent / name).is_dir()]
+    beside = [name for name in ("group_vars", "host_vars") if is_dir(path.parent / name)]
     if beside and "inventory_hostname" in found.rows[0].values and not found.is_complete:
         note = f"{' and '.join(beside)} are not read; to include them, import the output of `ansible-inventory --list`"
         return replace(found, notes=(*found.notes, note))

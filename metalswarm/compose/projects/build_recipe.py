@@ -13,6 +13,7 @@ from metalswarm.compose.builds.context import BuildContext, TooDeep
 from metalswarm.compose.builds.ignore import IgnoreRules, literal
 from metalswarm.compose.builds.spec import Recipe
 from metalswarm.compose.source import read_file
+from metalswarm.paths import is_dir, is_file, path_exists
 
 _OPTIONS = {"target": "--target", "labels": "--label"}
 _HINTS = {
@@ -99,12 +100,12 @@ class RecipeReader:
     def _directory(self, key: str, written: str) -> Path:
         if _REMOTE.match(written):
             raise BadBuild(key, "is not on this machine, so a preview cannot see its changes", "a directory")
-        if not (self.folder / written).is_dir():
+        if not is_dir(self.folder / written):
             raise BadBuild(key, f"{written} is no directory", "a directory, relative to the Compose file")
         return (self.folder / written).resolve()
 
     def _context(self, key: str, directory: Path, own_rules: Path | None = None) -> BuildContext:
-        file = own_rules if own_rules and own_rules.is_file() else directory / ".dockerignore"
+        file = own_rules if own_rules and is_file(own_rules) else directory / ".dockerignore"
         if (directory, file) not in self.contexts:
             try:
                 self.contexts[directory, file] = self._read_context(directory, self._rules(directory, file))
@@ -131,7 +132,7 @@ class RecipeReader:
         def pattern(path: str) -> str:
             return literal(os.path.relpath(self.root.resolve() / path, directory))
 
-        written = read_file(file).decode("utf-8-sig", "replace").splitlines() if file.is_file() else []
+        written = read_file(file).decode("utf-8-sig", "replace").splitlines() if is_file(file) else []
         # With these, each commit and each change of `replicas` would be a new image.
         usual = ["**/.git", "**/__pycache__", *map(pattern, self.unneeded)]
         private = [pattern(str(path.resolve())) for path in self.private]
@@ -167,7 +168,7 @@ def _check_keys(keys: Mapping[str, Any]) -> None:
 
 def _find_dockerfile(directory: Path, name: str) -> Path:
     """Docker also takes the default name in lower case."""
-    if name == "Dockerfile" and not (directory / name).exists() and (directory / "dockerfile").is_file():
+    if name == "Dockerfile" and not path_exists(directory / name) and is_file(directory / "dockerfile"):
         return directory / "dockerfile"
     return directory / name
 

@@ -43,6 +43,7 @@ from metalswarm.compose.translating.translated import (
 )
 from metalswarm.compose.translating.translation import local_paths, translate
 from metalswarm.errors import SettingsError
+from metalswarm.paths import is_dir, is_file, path_exists
 from metalswarm.settings.problems import Path as Place
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.reading.yaml_files import decode
@@ -165,7 +166,7 @@ class _Project:
         self.first = self._files[0]
         self.folder = os.path.dirname(self.first)
         self.dotenv = os.path.join(self.folder, ".env")
-        self.has_dotenv = (self._root / self.dotenv).is_file()
+        self.has_dotenv = is_file(self._root / self.dotenv)
 
     @property
     def variables(self) -> dict[str, str]:
@@ -177,7 +178,7 @@ class _Project:
         """Note about an override file that Compose would read by itself; empty without one."""
         stem, suffix = os.path.splitext(self.first)
         override = f"{stem}.override{suffix}"
-        if override in (*self._files, *self._texts) or not (self._root / override).is_file():
+        if override in (*self._files, *self._texts) or not is_file(self._root / override):
             return ""
         return f"{override} is not read; add it to `files` of the stack if you need it"
 
@@ -219,7 +220,7 @@ class _Project:
 
     def _read_variables(self, path: str) -> None:
         """Have Compose parse a file of variables, if it exists. Version 2.26 has no command for that."""
-        if (self._root / path).is_file():
+        if is_file(self._root / path):
             service = {"image": "none", "env_file": [escape(str((self._root / path).resolve()))]}
             # A value that refers to another variable may differ between `${NAME}` and `env_file: .env`.
             names = sorted(variables_in(self._root / path)) if path == self.dotenv else []
@@ -390,7 +391,7 @@ def _read_local(root: Path, folder: str, written: str) -> Local:
     if written.startswith("~"):
         return Local(written, error="it is in a home directory")
     try:
-        if not top.is_dir():
+        if not is_dir(top):
             return Local(path, {"": _read_one(top)})
         found = list(islice(_files_below(top), MOST_FILES + 1))
         if len(found) > MOST_FILES:
@@ -399,18 +400,18 @@ def _read_local(root: Path, folder: str, written: str) -> Local:
             return Local(path, is_directory=True, error=TOO_LARGE)
         return Local(path, {str(file.relative_to(top)): _read_one(file) for file in sorted(found)}, is_directory=True)
     except OSError as error:
-        is_missing = isinstance(error, FileNotFoundError) and not top.exists()
+        is_missing = isinstance(error, FileNotFoundError) and not path_exists(top)
         return Local(path, is_directory=os.path.isdir(top), error=str(error.strerror), is_missing=is_missing)
 
 
 def _files_below(folder: Path) -> Iterator[Path]:
     for entry in folder.iterdir():
-        yield from _files_below(entry) if entry.is_dir() else [entry]
+        yield from _files_below(entry) if is_dir(entry) else [entry]
 
 
 def _read_one(path: Path) -> LocalFile:
     mode = path.stat().st_mode
     # To open a pipe would wait forever.
-    if not path.is_file():
+    if not is_file(path):
         raise OSError(0, f"{path.name} is not a regular file")
     return LocalFile(read_file(path), is_executable=bool(mode & 0o100), is_private=not mode & 0o044)

@@ -18,6 +18,7 @@ from metalswarm.compose.syntax.document import entries, read_document
 from metalswarm.compose.syntax.variables import substitute
 from metalswarm.compose.translating.translated import MOST_FILES
 from metalswarm.errors import SettingsError
+from metalswarm.paths import is_file
 from metalswarm.settings.reading.yaml_files import decode
 
 _PRIVATE_KEY = re.compile(rb"-----BEGIN [A-Z0-9 ]*PRIVATE KEY")
@@ -110,6 +111,6 @@ def _is_private_key(file: Path) -> bool:
 def _content(file: Path) -> bytes:
     """Return nothing for a missing or unreadable file, which no build can get either."""
     try:
-        return read_file(file) if file.is_file() else b""
+        return read_file(file) if is_file(file) else b""
     except OSError:
         return b""

@@ -15,6 +15,7 @@ import typer
 
 from metalswarm.errors import SettingsError
 from metalswarm.local.local_files import write_file
+from metalswarm.paths import is_file, path_exists
 from metalswarm.project.pulumi_cli import PASSPHRASE_FILE, ask_pulumi, set_passphrase, typed_in
 from metalswarm.project.stack import Stack
 from metalswarm.settings.problems import Problems
@@ -101,13 +102,13 @@ def find_stack(name: str, listed: list[str], *, has_seed: bool) -> str | None:
 
 def _read(file: Path) -> dict[str, Any]:
     problems = Problems()
-    content = read_yaml(file, str(file), problems) if file.exists() else None
+    content = read_yaml(file, str(file), problems) if path_exists(file) else None
     problems.raise_if_any()
     return dict(content or {})
 
 
 def _envrc(folder: Path) -> str:
-    return (folder / ".envrc").read_text(encoding="utf-8") if (folder / ".envrc").exists() else ""
+    return (folder / ".envrc").read_text(encoding="utf-8") if path_exists(folder / ".envrc") else ""
 
 
 def _check_envrc(folder: Path) -> None:
@@ -163,7 +164,7 @@ def _ensure_passphrase(stack_file: Path, *, is_used: bool) -> str:
             os.fsync(draft.fileno())
             os.link(draft.name, file)
         typer.echo(f"wrote {file}")
-    elif not is_used and not (file.is_file() and file.read_bytes().strip()):
+    elif not is_used and not (is_file(file) and file.read_bytes().strip()):
         raise SettingsError([f"{file}: has no passphrase"], next_step="delete that file, so that a new one is created")
     os.environ[_FILE] = str(file)
     if _FILE not in (before := _envrc(stack_file.parent)):

@@ -8,6 +8,7 @@ from functools import partial
 from metalswarm.commands.environments.states import Environment, environment_of, read_environments
 from metalswarm.errors import MetalError
 from metalswarm.local.manual import manual
+from metalswarm.paths import path_exists
 from metalswarm.project.pulumi_cli import ask_pulumi, store_secret
 from metalswarm.project.setup.stack_secrets import random_seed
 from metalswarm.project.shared_secrets import read_configs, seeds_in
@@ -52,7 +53,7 @@ def _refuse_used(stack: Stack, config: Mapping[str, str]) -> None:
             f"the hosts of stack {stack.name} already have keys from its seed, so the seed was not replaced",
             next_step=f"rotate the seed instead: {manual('security/rotate-secrets.md')}",
         )
-    if DataFolder.of_config(stack.folder, stack.owner, config.get("metalswarm:fleet")).journal.exists():
+    if path_exists(DataFolder.of_config(stack.folder, stack.owner, config.get("metalswarm:fleet")).journal):
         raise MetalError(
             f"an unfinished update of stack {stack.name} may have given keys to its hosts, so the seed was not "
             "replaced",

@@ -13,6 +13,7 @@ from pathlib import Path
 from metalswarm.commands.importers.arguments import read_arguments
 from metalswarm.commands.importers.servers import take_servers
 from metalswarm.errors import SILENT, HostError, HostFault, InputError
+from metalswarm.paths import is_file
 from metalswarm.settings.access import Access
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.secrets.ssh_login import has_passphrase
@@ -60,7 +61,7 @@ def user_keys() -> list[Key]:
 
 def _key_files(names: Sequence[str]) -> list[Key]:
     files = [Path.home() / ".ssh" / name for name in names]
-    keys = [Key(str(file), file.read_text(errors="replace")) for file in files if file.is_file()]
+    keys = [Key(str(file), file.read_text(errors="replace")) for file in files if is_file(file)]
     return [key for key in keys if not has_passphrase(key.text.strip())]
 
 

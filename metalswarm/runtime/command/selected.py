@@ -17,6 +17,7 @@ from pathlib import Path
 
 from metalswarm.advice import naming_program, naming_stack
 from metalswarm.errors import SettingsError
+from metalswarm.paths import path_exists
 from metalswarm.runtime.command import cli_process
 from metalswarm.runtime.command.pulumi_cli import ask_pulumi
 
@@ -81,7 +82,7 @@ def _program() -> str:
     """Return what starts the command `metalswarm` in the shell that has started Pulumi."""
     own = Path(sys.prefix, "bin", "metalswarm")
     cli = cli_process.find_cli()
-    if shutil.which("metalswarm", path=cli.path if cli else None) or not own.exists():
+    if shutil.which("metalswarm", path=cli.path if cli else None) or not path_exists(own):
         return "metalswarm"
     return shlex.quote(str(own.relative_to(Path.cwd()) if own.is_relative_to(Path.cwd()) else own))
 

@@ -20,6 +20,7 @@ from typing import IO
 
 from metalswarm.local.local_files import is_locked
 from metalswarm.local.local_processes import identity_of
+from metalswarm.paths import path_exists
 from metalswarm.runtime.command.cli_process import find_cli
 from metalswarm.runtime.provider.session import Session
 
@@ -35,7 +36,7 @@ _PROGRAM_DIED = (
 def has_died(path: Path) -> bool:
     """Return True if a process has locked the file, and has ended without deleting it."""
     # The process may create or delete the file between two of these checks.
-    return path.exists() and not is_locked(path) and path.exists()
+    return path_exists(path) and not is_locked(path) and path_exists(path)
 
 
 @contextmanager

@@ -14,6 +14,7 @@ from typing import Any, NoReturn
 
 from metalswarm.errors import SettingsError
 from metalswarm.masking import keep_secrets
+from metalswarm.paths import is_file
 from metalswarm.settings.secrets.seeds import seed_name, store_seed
 from metalswarm.settings.secrets.ssh_login import SshLogin, has_passphrase
 from metalswarm.settings.spec import Fleet
@@ -334,7 +335,7 @@ def _nearest_project() -> str:
     from metalswarm.settings.reading.yaml_files import read_yaml
 
     files = (folder / "Pulumi.yaml" for folder in (Path.cwd(), *Path.cwd().parents))
-    file = next((file for file in files if file.is_file()), None)
+    file = next((file for file in files if is_file(file)), None)
     return str((read_yaml(file, file.name, Problems()) or {}).get("name", "")) if file else ""
 
 

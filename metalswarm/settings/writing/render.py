@@ -8,6 +8,7 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
+from metalswarm.paths import is_file
 from metalswarm.settings.load import FLEET_KEY
 
 __all__ = ["inline", "one_line", "quoted", "scalar", "schema_comment", "settings_text"]
@@ -52,7 +53,7 @@ def schema_comment(kind: str, file: Path) -> str:
     names = (f"schema/{kind}.json", f".venv/share/metalswarm/{kind}.json")
     for number, folder in enumerate(file.absolute().parents):
         for name in names:
-            if (folder / name).is_file():
+            if is_file(folder / name):
                 return f"# yaml-language-server: $schema={'../' * number}{name}\n"
     return ""
 

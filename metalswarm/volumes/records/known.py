@@ -11,6 +11,7 @@ from pathlib import Path
 
 from metalswarm.compose.services.volumes import Consumer
 from metalswarm.local.local_files import write_file
+from metalswarm.paths import is_dir
 from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.spec import Fleet
 
@@ -89,5 +90,5 @@ def forget_homes(fleet: Fleet, cluster: str, root: Path) -> None:
 
 def write_known(fleet: Fleet, cluster: str, root: Path, known: Known) -> None:
     """Write the file, unless the data folder is missing: a refresh may run without its share."""
-    if fleet.data(root).path.is_dir():
+    if is_dir(fleet.data(root).path):
         write_file(_path(fleet, cluster, root), json.dumps(encode(known)))
