@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import ast
 import hashlib
-import importlib.util
 import os
 import re
 import shutil
@@ -78,23 +77,11 @@ def _install_uv(folder: Path, pinned: str) -> None:
 
     :param pinned: its lines of the lock file.
     """
-    _create_with_pip(folder)
+    run([sys.executable, "-m", "venv", folder])
     requirement = folder / "uv.txt"
     requirement.write_text(pinned)
     pip = [f"{folder}/bin/python", "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-input"]
     run([*pip, "--require-hashes", "--requirement", requirement])
-
-
-def _create_with_pip(folder: Path) -> None:
-    """Create a Python environment that has pip."""
-    if importlib.util.find_spec("ensurepip") or not shutil.which("apt-get"):
-        run([sys.executable, "-m", "venv", folder])
-        return
-    # Debian keeps ensurepip in python3-venv, which only root can install. A wheel of pip can install itself.
-    run([sys.executable, "-m", "venv", "--without-pip", folder])
-    unpack_from_debian(["python3-pip-whl"], "usr/share/python-wheels", folder / "wheels")
-    (wheel,) = folder.glob("wheels/pip-*.whl")
-    run([folder / "bin" / "python", wheel / "pip", "install", "--quiet", "--no-index", wheel])
 
 
 def unpack_from_debian(packages: Sequence[str], directory: str, folder: Path) -> None:
@@ -134,7 +121,7 @@ def run(
     )
     if done.returncode:
         if "python3-venv" in done.stdout:
-            next_step = "`sudo apt-get install --yes python3-venv`"
+            next_step = f"`sudo apt-get install --yes python3.{sys.version_info.minor}-venv`"
         raise ToolError(
             " ".join(map(str, command[:4])),
             seen="\n    ".join(done.stdout.splitlines()[-20:]),

@@ -168,7 +168,7 @@ def _quick_checks() -> list[Check]:
 def _integration(run: Run) -> None:
     say(
         "Missing Debian packages are installed and stay: the lab's, Chromium, dnsmasq-base, nftables, "
-        "python3-venv, restic, rsync and openssh-server."
+        "restic, rsync and openssh-server."
     )
     if _prepared(run, preparation(for_tests=True)):
         # The flags of other builds, so that the standard library is compiled once.

@@ -31,7 +31,6 @@ want_server() {
 installed dnsmasq-base || wanted="$wanted dnsmasq-base"
 installed rsync || wanted="$wanted rsync"
 installed nftables || wanted="$wanted nftables"
-installed python3-venv || wanted="$wanted python3-venv"
 installed restic || wanted="$wanted restic"
 # Ubuntu has Chromium only as a snap, which a container cannot install.
 if ! installed chromium && grep -qs '^ID=debian' /etc/os-release; then wanted="$wanted chromium fonts-dejavu-core"; fi

@@ -8,7 +8,6 @@ from pathlib import Path
 
 import pytest
 
-from tools import packages
 from tools.cache import ToolError
 from tools.packages import run, uv_settings
 
@@ -37,13 +36,5 @@ def test_a_full_disk_is_no_missing_package_of_debian() -> None:
     """In both cases, the last line of Python names `ensurepip`."""
     with pytest.raises(ToolError, match="free disk space"):
         run(["sh", "-c", "echo \"Command '[... -m ensurepip]' returned non-zero exit status 1\"; exit 1"])
-    with pytest.raises(ToolError, match="apt-get install --yes python3-venv"):
+    with pytest.raises(ToolError, match=f"apt-get install --yes python3.{sys.version_info.minor}-venv"):
         run(["sh", "-c", "echo 'because ensurepip is not available. You need to install the python3-venv'; exit 1"])
-
-
-@pytest.mark.integration
-def test_a_debian_without_python3_venv_gets_pip_without_root(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(sys.modules, "ensurepip", None)
-    packages._create_with_pip(tmp_path)
-    assert list(tmp_path.glob("wheels/pip-*.whl"))
-    assert str(tmp_path) in run([tmp_path / "bin/python", "-m", "pip", "--version"])

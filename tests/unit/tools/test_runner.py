@@ -437,7 +437,7 @@ def test_installing_sshd_removes_its_own_mask_and_no_other(tmp_path, apt):
     assert done.stdout.splitlines() == [
         "mask --runtime ssh.service",
         "mask --runtime knot.service",
-        "installing Debian packages: dnsmasq-base rsync nftables python3-venv restic openssh-server knot",
+        "installing Debian packages: dnsmasq-base rsync nftables restic openssh-server knot",
         "unmask --runtime ssh.service",
         "disable ssh.service",
         "unmask --runtime knot.service",
