@@ -15,7 +15,7 @@ from tools.cache import ROOT
 
 __all__ = ["CORE", "DISTRIBUTION", "MITOGEN", "Ansible", "AnsibleMissing", "ensure_ansible"]
 
-CORE, DISTRIBUTION, MITOGEN = "ansible-core 2.18.19", "ansible 11.13.0", "Mitogen 0.3.54"
+CORE, DISTRIBUTION, MITOGEN = "ansible-core 2.22.1", "ansible 15.1.0", "Mitogen 0.3.54"
 _COLLECTIONS = ("community/docker", "community/general", "community/library_inventory_filtering_v1")
 """Those that the benchmarks use, of the hundred in the distribution `ansible`."""
 
