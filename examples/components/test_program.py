@@ -1,5 +1,6 @@
 """A unit test of the program. It needs neither the Pulumi CLI nor a server: run `pytest` in this directory."""
 
+import asyncio
 import base64
 import json
 import runpy
@@ -19,6 +20,8 @@ class Mocks(pulumi.runtime.Mocks):
         return {}, []
 
 
+# Pulumi's mocks need an event loop, which Python does not create by itself.
+asyncio.set_event_loop(asyncio.new_event_loop())
 pulumi.runtime.set_mocks(Mocks(), project="components", stack="prod")
 fleet = yaml.safe_load((HERE / "Pulumi.prod.yaml").read_text())["config"]["metalswarm:fleet"]
 # A swarm with `stacks` needs a seed.
