@@ -96,12 +96,12 @@ def test_an_update_does_not_end_after_a_failed_deletion(stack: Project) -> None:
             stack.end_processes()
 
 
-def test_a_failed_dependency_ends_the_program_with_a_traceback(stack: Project) -> None:
+def test_a_replacement_that_is_skipped_after_a_failure_still_deletes_its_dependents(stack: Project) -> None:
     """program/registration.py and program/settle.py."""
     stack.config({"base": "2", "middle": "2"})
     output = stack.up(timeout=120).expect(ok=False).output
     assert "cannot update" in output
-    assert "Program failed with an unhandled exception" in output
+    assert (stack.folder / "deleted-top").exists()
 
 
 def test_no_request_tells_a_provider_the_command_the_organisation_or_the_state() -> None:

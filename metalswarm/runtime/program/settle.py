@@ -39,7 +39,7 @@ _WATCH = "To see what each host and stack waits for, run `metalswarm status --wa
 async def settle(owner: str) -> None:
     """Wait until all resources are registered or have failed. Then fail with one line for each failed host.
 
-    The SDK ends the program at the first failed dependency, even while other hosts are updated, and prints a traceback.
+    The SDK would report a skipped resource with a traceback, and would not name the hosts that have stopped.
     The program must still fail: after a success, Pulumi would delete the resources that are missing.
 
     :param owner: `project/stack`.
