@@ -11,7 +11,7 @@ make_key() { openssl ecparam -name prime256v1 -genkey -noout -out "$1"; }
 if [ ! -e gossip.key ]; then
     openssl rand -base64 32 >gossip.key
     make_key ca.key
-    openssl req -x509 -new -key ca.key -subj /CN=cluster-ca -days 3650 -out ca.pem
+    openssl req -x509 -new -key ca.key -subj /CN=cluster-ca -addext keyUsage=critical,keyCertSign -days 3650 -out ca.pem
     echo ca
 fi
 for host in "$@"; do
