@@ -77,6 +77,8 @@ def _steps_for(advice: str, *, repeated: bool) -> list[str]:
         return ["follow 1"]
     if repeated and (match := re.search(r"If that has no changes, add (n\d+) to a pool", advice)):
         return [f"bring-back {match[1]}", "up"]
+    if repeated and (match := re.search(r"If it stays on, run `metalswarm power (n\d+) off`", advice)):
+        return [f"off {match[1]}", "status"]
     for words, steps in _STEPS.items():
         if match := re.search(words, advice.partition(". To ")[0]):
             return [match.expand(step) for step in steps]

@@ -150,6 +150,14 @@ HISTORIES = {
         "label @a; up; avoid a; up; restore; up refresh",
         "status: good",
     ),
+    "a restored swarm has the node of a fenced host that runs again": (
+        "cut n3; heal n3; up; repair; restore; recover",
+        "If it stays on",
+    ),
+    "a restored swarm runs a removed stack on a deleted volume": (
+        "remove-stack b; prune-volume a; up; restore; recover",
+        "which GIVES UP THE MISSING DATA",
+    ),
 }
 
 

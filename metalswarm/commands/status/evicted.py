@@ -39,7 +39,11 @@ def running_check(fleet: Fleet, host: HostSpec, sign: SignOfLife, node: Node | N
     elif sign is SignOfLife.SSH:
         step = f"disconnect the power of {host.name}. {repaired}"
     elif node and host.fence is Fence.BMC:
-        step = f"run `pulumi up`, which powers {host.name} off and evicts it"
+        # Only the first update with `fence` cuts the power, and a restored swarm can have the node again.
+        step = (
+            f"run `pulumi up`, which powers {host.name} off and evicts it. "
+            f"If it stays on, run `metalswarm power {host.name} off`"
+        )
     else:
         step = f"run `metalswarm power {host.name} off`. {repaired}"
     return Check("on, evicted", False, f"is evicted, but {sign}, so it may serve outdated data", step)

@@ -172,7 +172,7 @@ def _hosts_with_data(now: Review, name: str, services: tuple[str, ...]) -> tuple
 
 
 def _as_moving(status: VolumeStatus, host: str, now: Review, *, can_bind: bool) -> VolumeStatus:
-    next_step = _continue_move(status.cluster, can_bind=can_bind)
+    next_step = f"{_binding_update(status.cluster, can_bind=can_bind)}, which continues"
     if host in now.census.silent:
         next_step = f"bring {host} back into service, and {next_step}. If it is dead, run `metalswarm heal {host}`"
     return replace(
@@ -198,8 +198,10 @@ def _as_located(status: VolumeStatus, now: Review, *, can_bind: bool) -> VolumeS
     """Judge a volume whose host is known, by whether the swarm keeps its services there."""
     found, binding = now.found[status.name], now.seen.bindings.get(status.name)
     if fault := now.unsettled(status.name):
-        if can_bind:
-            status = replace(status, fault=fault, next_step=_bind_step(now.consent_to_loss(status.name)))
+        consent = now.consent_to_loss(status.name)
+        if can_bind or (consent and status.services):
+            update = _binding_update(status.cluster, can_bind=can_bind)
+            status = replace(status, fault=fault, next_step=_bind_step(update, consent))
         is_gone = binding is not None and (found.lost or found.host != binding.host)
         return replace(status, state=VolumeState.MISSING if is_gone else VolumeState.NOT_YET)
     if found.host not in now.census.stocks:
@@ -207,11 +209,11 @@ def _as_located(status: VolumeStatus, now: Review, *, can_bind: bool) -> VolumeS
     return replace(status, state=VolumeState.BOUND if status.services else VolumeState.UNUSED)
 
 
-def _bind_step(consent: str) -> str:
+def _bind_step(update: str, consent: str) -> str:
     if not consent:
-        return f"{UP}, which binds it"
+        return f"{update}, which binds it"
     return (
-        f"{UP}, which GIVES UP THE MISSING DATA, because `limits.abandon` allows that. To restore it instead, "
+        f"{update}, which GIVES UP THE MISSING DATA, because `limits.abandon` allows that. To restore it instead, "
         f"remove `{consent}` from `limits.abandon` in the stack file, and run `metalswarm status` again"
     )
 
@@ -221,8 +223,9 @@ def _as_unbound(status: VolumeStatus, now: Review) -> VolumeStatus:
     return replace(status, state=VolumeState.NOT_YET if is_bindable else VolumeState.NOT_BOUND)
 
 
-def _continue_move(cluster: str, *, can_bind: bool) -> str:
+def _binding_update(cluster: str, *, can_bind: bool) -> str:
+    """Return the advice for an update that looks at the volumes."""
     if can_bind:
-        return f"{UP}, which continues"
+        return UP
     # Without a Docker stack, a refresh does not look at the volumes.
-    return f"add a Docker stack to {cluster} or change any other setting, then run `pulumi up`, which continues"
+    return f"add a Docker stack to {cluster} or change any other setting, then run `pulumi up`"
