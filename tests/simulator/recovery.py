@@ -47,6 +47,11 @@ _STEPS = {
     r"^run `metalswarm ssh n\d+ 'docker node rm --force ([\w-]+)'`": [r"remove-node \1", "status"],
     r"^run `metalswarm ssh n\d+ 'docker service rm (\w+)'`": [r"remove-service \1", "up"],
 }
+# What an advice offers for the case that its first step has not helped.
+_SECOND_STEPS = {
+    r"If that has no changes, add (n\d+) to a pool": [r"bring-back \1", "up"],
+    r"If it stays on, run `metalswarm power (n\d+) off`": [r"off \1", "status"],
+}
 
 
 def recover(operator: Operator) -> None:
@@ -75,13 +80,18 @@ def _steps_for(advice: str, *, repeated: bool) -> list[str]:
     has_choices = "set `limits." in advice
     if repeated and has_choices:
         return ["follow 1"]
-    if repeated and (match := re.search(r"If that has no changes, add (n\d+) to a pool", advice)):
-        return [f"bring-back {match[1]}", "up"]
-    if repeated and (match := re.search(r"If it stays on, run `metalswarm power (n\d+) off`", advice)):
-        return [f"off {match[1]}", "status"]
-    for words, steps in _STEPS.items():
-        if match := re.search(words, advice.partition(". To ")[0]):
-            return [match.expand(step) for step in steps]
+    if repeated and (steps := _matching(_SECOND_STEPS, advice)):
+        return steps
+    if steps := _matching(_STEPS, advice.partition(". To ")[0]):
+        return steps
     if parts_of(advice):
         return ["follow"]
     return ["follow 1"] if has_choices else []
+
+
+def _matching(table: dict[str, list[str]], advice: str) -> list[str]:
+    """Return the steps of the first entry whose words the advice has."""
+    for words, steps in table.items():
+        if match := re.search(words, advice):
+            return [match.expand(step) for step in steps]
+    return []
