@@ -14,6 +14,7 @@ from pulumi.dynamic import CheckFailure, CheckResult, Resource
 
 from metalswarm.actions import Line
 from metalswarm.cluster.diff import plain
+from metalswarm.compose.builds.withholding import lost_build_files
 from metalswarm.compose.consul import untrusted_rotations
 from metalswarm.compose.history import lost_dotenvs
 from metalswarm.compose.previews.handovers import describe_handovers
@@ -48,7 +49,11 @@ class DockerStacksProvider(HostResource):
 
     def validate(self, olds: dict[str, Any], news: dict[str, Any]) -> list[CheckFailure]:
         last, now = plans_in(olds), plans_in(news)
-        refusals = (*lost_dotenvs(last, now), *untrusted_rotations(str(news["cluster"]), last, now))
+        refusals = (
+            *lost_dotenvs(last, now),
+            *lost_build_files(last, now),
+            *untrusted_rotations(str(news["cluster"]), last, now),
+        )
         return [CheckFailure("", refusal) for refusal in refusals]
 
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from metalswarm.compose.builds.inheritance import BUILD_FACTS, build_facts
 from metalswarm.compose.consul import CONSUL
 from metalswarm.compose.last_plans import LastPlans
 from metalswarm.compose.syntax.names import WARNING
@@ -27,12 +26,12 @@ def remembered(source: Source) -> dict[str, Any]:
     }
     facts[ROUTES_CONTAINERS] = source.routes_containers
     facts[CONSUL] = [*source.consul.trusted] if source.consul else []
-    return {key: value for key, value in facts.items() if value} | build_facts(source.builds)
+    return {key: value for key, value in facts.items() if value}
 
 
 def only_remembered(plan: Mapping[str, Any]) -> dict[str, Any]:
     """Return those facts without the rest of a plan, which may hold a secret setting."""
-    return {key: plan[key] for key in (_ADAPTED, _DOTENV, _NO_DOTENV, ROUTES_CONTAINERS, *BUILD_FACTS) if key in plan}
+    return {key: plan[key] for key in (_ADAPTED, _DOTENV, _NO_DOTENV, ROUTES_CONTAINERS) if key in plan}
 
 
 def runs_unadapted(stack: str, last_plans: LastPlans) -> bool:

@@ -96,7 +96,7 @@ def stack(lab, pebble: Pebble, webhook: Webhook, pulumi_bin: Path, compose_bin: 
     return stack
 
 
-def test_the_upgrade_restarts_no_service_and_runs_no_job(stack: LabStack, pebble: Pebble, webhook: Webhook):
+def test_the_upgrade_takes_the_secret_out_of_the_image_and_keeps_data_and_certificates(stack: LabStack, pebble: Pebble, webhook: Webhook):
     stack.ssh(MANAGER, "docker service scale --detach shop_report=1")
     wait_for("the scheduled job has run", lambda: bool(scheduled_runs(stack)), seconds=60)
     stack.ssh(WORKER, f"echo before >{DATA}/release")
@@ -108,12 +108,14 @@ def test_the_upgrade_restarts_no_service_and_runs_no_job(stack: LabStack, pebble
 
     use_checkout(stack)
     stack.compares = True
-    assert "the build gets .env" in stack.preview().expect().output
+    assert "add `.env` to shop/.dockerignore" in stack.preview().expect(ok=False).output
+    with (context_of(stack) / ".dockerignore").open("a") as rules:
+        rules.write("\n.env\n")
     stack.up().expect()
     stack.ssh(MANAGER, "systemctl start metalswarm-https-renew.service metalswarm-schedules.service")
     says(stack, "status")
     assert set(stack.preview("--refresh").expect().changes) == {"same"}
-    assert (own_tasks(stack), served(stack)) == (before, "1")
+    assert served(stack) == "1"
     assert len(scheduled_runs(stack)) == 1
     assert (pebble.orders, visit(stack.address(MANAGER), ORDERED, pebble.root)) == (orders, page)
     (message,) = webhook.lines

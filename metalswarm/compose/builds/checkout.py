@@ -12,6 +12,10 @@ from pathlib import Path
 _SECONDS = 120
 
 
+class GitFailed(Exception):
+    """Git cannot tell which files of a repository it ignores."""
+
+
 @dataclass(frozen=True)
 class Checkout:
     """Paths below a directory. Outside of a repository, there are none.
@@ -35,7 +39,9 @@ def read_checkout(directory: Path) -> Checkout:
         executable[path] = staged.startswith("100755")
         if line_ends.split()[:2] == ["i/lf", "w/crlf"] and "eol=crlf" not in line_ends:
             converted.add(path)
-    if not (tracked := frozenset(executable)):
+    tracked = frozenset(executable)
+    # A context that is ignored as a whole, such as a directory of generated files, was chosen on purpose.
+    if not tracked and _git(directory, "check-ignore", "-z", "--stdin", given=b".\0"):
         return Checkout()
     if _git(directory, "config", "-z", "--bool", "core.fileMode") != ["false"]:
         executable = {}
@@ -43,8 +49,20 @@ def read_checkout(directory: Path) -> Checkout:
     return Checkout(frozenset(converted), executable, frozenset(path.rstrip("/") for path in ignored), tracked)
 
 
-def _git(directory: Path, *arguments: str) -> list[str]:
+def _git(directory: Path, *arguments: str, given: bytes = b"") -> list[str]:
     if not shutil.which("git"):
+        if any((above / ".git").exists() for above in (directory, *directory.parents)):
+            raise GitFailed("git is not installed")
         return []
-    done = subprocess.run(["git", *arguments], cwd=directory, capture_output=True, timeout=_SECONDS, check=False)
+    done = subprocess.run(
+        ["git", *arguments],
+        cwd=directory,
+        env=os.environ | {"LC_ALL": "C"},
+        input=given,
+        capture_output=True,
+        timeout=_SECONDS,
+        check=False,
+    )
+    if done.returncode > 1 and b"not a git repository" not in done.stderr:
+        raise GitFailed(os.fsdecode(done.stderr).partition("\n")[0])
     return os.fsdecode(done.stdout).split("\0")[:-1]

@@ -5,17 +5,16 @@ from __future__ import annotations
 import hashlib
 import json
 import os
-import re
 import shutil
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
 
 from metalswarm.compose.builds.checkout import Checkout, read_checkout
 from metalswarm.compose.builds.ignore import IgnoreRules
+from metalswarm.compose.builds.withholding import Withheld, withhold
 
 _DEEPEST = 400
-_LIKELY_SECRET = re.compile(r"\.env(\.(?!.*(example|sample|template|dist)$).+)?|\.npmrc|\.netrc|\.pypirc")
 
 
 class TooDeep(Exception):
@@ -30,20 +29,17 @@ class BuildContext:
 
     :ivar files: regular files and symbolic links.
     :ivar empty: directories without content.
-    :ivar withheld: files that are left out only because they have secrets.
-    :ivar suspect: files that the build gets without a rule for them, although their names suggest secrets.
-    :ivar inherited: what is treated as in release 0.5, so that the digest stays: files with secrets that the build
-        still gets, and empty directories that are not in the digest.
+    :ivar withheld: what is left out only because it may have secrets.
+    :ivar rules: path of its .dockerignore, relative to the project's directory.
     """
 
     directory: Path
     digest: str
     files: Sequence[str] = field(repr=False)
     empty: Sequence[str] = field(repr=False)
-    withheld: Sequence[str]
-    suspect: Sequence[str]
-    inherited: Sequence[str]
+    withheld: Sequence[Withheld]
     checkout: Checkout = field(repr=False)
+    rules: str = ".dockerignore"
 
     @classmethod
     def read(
@@ -53,39 +49,25 @@ class BuildContext:
         *,
         secret: Collection[str] = (),
         transient: Collection[str] = (),
-        inherits: Callable[[str], bool] = lambda path: False,
     ) -> BuildContext:
         """Read all files.
 
         :param secret: files that the build gets only if a rule asks for them.
         :param transient: directories that Metalswarm creates, and that the build gets only if they have content.
-        :param inherits: says whether a path is treated as in release 0.5.
         :raises OSError: a file cannot be read.
         """
         paths = sorted(path for path in _walk(directory, "", rules) if path not in transient)
-        unasked = [path for path in paths if path in secret and not rules.asks_for(path)]
-        withheld = [path for path in unasked if not inherits(path)]
-        paths = [path for path in paths if path not in withheld]
+        checkout = read_checkout(directory)
+        paths, withheld = withhold(directory, paths, rules, checkout, secret)
         files = [path for path in paths if not path.endswith("/")]
         empty = sorted({*paths} - {*files} - {f"{parent}/" for parent in _parents(paths)})
-        inherited = [*filter(inherits, [*unasked, *empty])]
-        suspect = [path for path in files if _looks_secret(path) and path not in secret and not rules.asks_for(path)]
-        checkout = read_checkout(directory)
-        digest = _digest(directory, files, {*empty} - {*inherited}, checkout)
-        return cls(directory, digest, files, empty, withheld, suspect, inherited, checkout)
+        return cls(directory, _digest(directory, files, empty, checkout), files, empty, withheld, checkout)
 
     @property
     def uncommitted(self) -> list[str]:
-        """Paths in the context that git ignores, and empty directories that git does not know."""
-        files = {*self.files} - {*self.inherited}
-        ignored = self.checkout.ignored & {*files, *_parents(files)}
+        """Empty directories in the context that git does not know."""
         committed = {f"{parent}/" for parent in _parents(self.checkout.tracked)}
-        untracked = {*self.empty} - {*self.inherited} - committed if self.checkout.tracked else set()
-        return sorted({*ignored, *untracked})
-
-    def with_content(self, paths: Sequence[str]) -> list[str]:
-        """Return the paths that are neither directories nor empty files."""
-        return [path for path in paths if not path.endswith("/") and (self.directory / path).lstat().st_size]
+        return sorted({*self.empty} - committed) if self.checkout.tracked else []
 
     def copy_to(self, target: Path) -> None:
         """Copy the files, with the modes and line ends that every clone agrees on.
@@ -98,7 +80,7 @@ class BuildContext:
             os.chmod(directory, 0o755)  # noqa: S103  (its mode in the image)
         for path in self.files:
             self._copy_file(path, target / path)
-        if _digest(target, self.files, {*self.empty} - {*self.inherited}, Checkout()) != self.digest:
+        if _digest(target, self.files, self.empty, Checkout()) != self.digest:
             raise OSError(f"the files in {self.directory} have changed during this run")
 
     def _copy_file(self, path: str, copy: Path) -> None:
@@ -127,10 +109,6 @@ def _walk(top: Path, prefix: str, rules: IgnoreRules) -> Iterator[str]:
                 yield from _walk(top, f"{path}/", rules)
         elif (entry.is_symlink() or entry.is_file()) and not rules.excludes(path):
             yield path
-
-
-def _looks_secret(path: str) -> bool:
-    return bool(_LIKELY_SECRET.fullmatch(os.path.basename(path)))
 
 
 def _parents(paths: Collection[str]) -> set[str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import posixpath
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
@@ -39,6 +40,16 @@ def used_images(dockerfile: str, arguments: Mapping[str, str], target: str) -> l
         if number in needed:
             needed.update(stage.stages)
     return [image for number, stage in enumerate(stages) if number in needed for image in stage.images]
+
+
+def copied_paths(dockerfile: str) -> list[str]:
+    """Return the paths and patterns that `COPY` and `ADD` take from the build's context."""
+    paths = []
+    for keyword, *words in ([word.text for word in line] for line in _instructions(dockerfile)):
+        if keyword.upper() in ("COPY", "ADD") and not any(map(_SOURCE.match, words)):
+            operands = [name for word in words if not word.startswith("--") and (name := word.strip('[]",'))]
+            paths += [posixpath.normpath(source).lstrip("/") for source in operands[:-1]]
+    return paths
 
 
 def _read_stages(dockerfile: str, arguments: Mapping[str, str]) -> list[_Stage]:

@@ -67,6 +67,14 @@ class IgnoreRules:
         """Return True if a `!` line has the name of this very file, and not only its directory or a wildcard."""
         return any(rule.is_exception and rule.has_name and rule.itself.fullmatch(file) for rule in self._written)
 
+    def asks_within(self, top: str, path: str) -> bool:
+        """Return True if a `!` line admits a path in `top`, but not everything beside `top`."""
+        neighbour = posixpath.join(posixpath.dirname(top), "\0")
+        return any(
+            rule.is_exception and rule.paths.fullmatch(path) and not rule.paths.fullmatch(neighbour)
+            for rule in self._written
+        )
+
     def excludes_all_below(self, directory: str) -> bool:
         """Return True if a directory need not be read."""
         below = f"{directory}/"

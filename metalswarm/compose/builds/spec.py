@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from metalswarm.compose.builds.context import BuildContext
@@ -70,3 +70,9 @@ class Build:
         names = f"{first} (also {', '.join(others)})" if others else first
         way = "pushed to its registry" if self.has_registry else "sent to the hosts"
         return f"image {names} is built {_PLACES[builder]} and {way}, unless it is there already"
+
+
+def withheld_paths(builds: Iterable[Build]) -> dict[str, list[str]]:
+    """Return what the builds do not get, by the .dockerignore that can decide about it."""
+    contexts = (context for build in builds for context in build.recipe.contexts)
+    return {context.rules: [one.path for one in context.withheld] for context in contexts if context.withheld}

@@ -7,6 +7,8 @@ from dataclasses import replace
 from typing import Any
 
 from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
+from metalswarm.compose.builds.spec import withheld_paths
+from metalswarm.compose.builds.withholding import WITHHELD
 from metalswarm.compose.deployment import IGNORED, deployment_of
 from metalswarm.compose.digest import digest_with
 from metalswarm.compose.previews.notes import SILENTLY
@@ -45,7 +47,10 @@ def plan_stack(source: Source, normal: Mapping[str, Any] | None, seed: bytes) ->
     optional: dict[str, Any] = {"data": data, "awaited": sorted(Dependencies.of(source, normal).awaited_jobs)}
     optional["minimums"] = minimums_in(source.name, normal)
     optional["built"] = [source.masked(build.describe(source.builder)) for build in source.builds]
-    return {"digest": source.digest(seed), **plan.objects(), **{key: value for key, value in optional.items() if value}}
+    given = {key: value for key, value in optional.items() if value}
+    if source.builds:
+        given[WITHHELD] = withheld_paths(source.builds)
+    return {"digest": source.digest(seed), **plan.objects(), **given}
 
 
 class _Plan:

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Callable, Collection, Iterator, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
+from metalswarm.compose.builds.checkout import GitFailed
 from metalswarm.compose.builds.context import BuildContext, TooDeep
 from metalswarm.compose.builds.ignore import IgnoreRules, literal
 from metalswarm.compose.builds.spec import Recipe
@@ -54,7 +55,6 @@ class RecipeReader:
     :ivar private: directories that no context gets.
     :ivar secrets: content of the top-level secrets that this machine has, by name.
     :ivar secret_files: a context gets one only if a `!` in .dockerignore has its name.
-    :ivar inherits: says whether a path in a context is treated as in release 0.5.
     :ivar contexts: those that have been read, by their directory and the file with their rules.
     """
 
@@ -64,7 +64,6 @@ class RecipeReader:
     private: Collection[Path]
     secrets: Mapping[str, bytes] = field(repr=False)
     secret_files: Collection[Path] = ()
-    inherits: Callable[[str], bool] = lambda path: False
     contexts: dict[tuple[Path, Path], BuildContext] = field(default_factory=dict)
 
     def read(self, keys: Mapping[str, Any]) -> Recipe:
@@ -108,14 +107,18 @@ class RecipeReader:
         file = own_rules if own_rules and is_file(own_rules) else directory / ".dockerignore"
         if (directory, file) not in self.contexts:
             try:
-                self.contexts[directory, file] = self._read_context(directory, self._rules(directory, file))
+                context = self._read_context(directory, self._rules(directory, file))
             except OSError as error:
                 what = f"{error.filename} cannot be read ({error.strerror})"
                 raise BadBuild(key, what, "readable files, and files that .dockerignore lists") from None
+            except GitFailed as error:
+                what = f"could not find out which files git ignores ({error})"
+                raise BadBuild(key, what, "a directory in which `git status` works") from None
             except TooDeep as error:
                 raise BadBuild(key, str(error), "fewer levels, or that directory in .dockerignore") from None
             except ValueError as error:
                 raise BadBuild(key, str(error), "paths with *, **, ? and [a-z]") from None
+            self.contexts[directory, file] = replace(context, rules=os.path.relpath(file, self.root.resolve()))
         return self.contexts[directory, file]
 
     def _read_context(self, directory: Path, rules: IgnoreRules) -> BuildContext:
@@ -126,7 +129,7 @@ class RecipeReader:
         real = {path for file in files for path in (_real(file), _real(file.parent) / file.name)}
         secret = {os.path.relpath(path, directory) for path in real}
         transient = {f"{os.path.relpath(above, directory)}/" for path in self.private for above in _real(path).parents}
-        return BuildContext.read(directory, rules, secret=secret, transient=transient, inherits=self.inherits)
+        return BuildContext.read(directory, rules, secret=secret, transient=transient)
 
     def _rules(self, directory: Path, file: Path) -> IgnoreRules:
         def pattern(path: str) -> str:

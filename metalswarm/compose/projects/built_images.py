@@ -3,21 +3,22 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.builds.context import BuildContext
-from metalswarm.compose.builds.ignore import literal
+from metalswarm.compose.builds.dockerfile import copied_paths
 from metalswarm.compose.builds.project_files import ProjectFiles
 from metalswarm.compose.builds.spec import Build, Recipe
+from metalswarm.compose.builds.withholding import Reason, decision
 from metalswarm.compose.projects.build_bases import BaseImages, short_name, with_tag
 from metalswarm.compose.projects.build_recipe import BadBuild, RecipeReader, key_of
 from metalswarm.compose.projects.secret_files import find_secret_files
 from metalswarm.compose.source import Source
 from metalswarm.compose.syntax.document import entries
-from metalswarm.compose.syntax.names import BUILT_LABEL, FOR_HOSTS, FOR_REGISTRY, WARNING
+from metalswarm.compose.syntax.names import BUILT_LABEL, FOR_HOSTS, FOR_REGISTRY
 from metalswarm.compose.translating.project_notes import names_registry
 from metalswarm.compose.translating.translated import Translated
 
@@ -28,13 +29,11 @@ def tag_built_images(
     root: Path,
     folder: str,
     left_out: ProjectFiles | None,
-    inherits: Callable[[str], bool],
 ) -> tuple[Build, ...]:
     """Write the images into the translation, with faults and notes. Return the builds that make them.
 
     :param source: has the stack's secrets and the names of its files.
     :param folder: directory of the first Compose file, relative to `root`.
-    :param inherits: says whether a path in a context is treated as in release 0.5.
     """
     secret_files = [
         os.path.join(folder, entry["file"]) for _, entry in entries(result.read, "secrets") if "file" in entry
@@ -47,7 +46,6 @@ def tag_built_images(
         private=left_out.private,
         secrets=dict(_secret_contents(result, source.secrets)),
         secret_files={*_secret_files(left_out, root), *(root / file for file in secret_files)},
-        inherits=inherits,
     )
     written = _read_recipes(result, reader, source)
     bases = BaseImages(result, written)
@@ -65,8 +63,8 @@ def tag_built_images(
             others = builds[key].services if key in builds else {}
             builds[key] = Build(recipe, {**others, name: image}, has_registry)
     _drop_build_secrets(result)
-    for (_, rules), context in reader.contexts.items():
-        result.notes += _context_notes(context, os.path.relpath(rules, root.resolve()))
+    for context in reader.contexts.values():
+        result.notes += _context_notes(context)
     return tuple(builds.values())
 
 
@@ -85,6 +83,7 @@ def _read_recipes(result: Translated, reader: RecipeReader, source: Source) -> d
             if names_registry(service.get("image", "")):
                 recipes[name] = replace(recipes[name], platform=service.get("platform", ""))
             _check_exposure(recipes[name], source)
+            _check_withheld(recipes[name])
         except BadBuild as fault:
             result.refuse(("services", name, "build", fault.key), fault.what, fault.allowed)
     return recipes
@@ -115,6 +114,20 @@ def _check_exposure(recipe: Recipe, source: Source) -> None:
             raise BadBuild(key_of(flag), "has a secret of the stack, which the process list would show", allowed)
 
 
+def _check_withheld(recipe: Recipe) -> None:
+    """Refuse to build without a file that the image may need, as its absence might show only in production."""
+    copied = [pattern for pattern in copied_paths(recipe.dockerfile.decode(errors="replace")) if pattern.strip("*./")]
+    for context in recipe.contexts:
+        named = copied if context is recipe.context else []
+        if paths := [one.path for one in context.withheld if one.may_be_needed or _is_named(one.path, named)]:
+            what = f"the build may need {names_in_short(paths)}, but gets no file that git ignores or that looks secret"
+            raise BadBuild("context", what, f"a decision: add {decision(paths, context.rules)}")
+
+
+def _is_named(path: str, patterns: Iterable[str]) -> bool:
+    return any(PurePosixPath(path).full_match(pattern) or pattern.startswith(f"{path}/") for pattern in patterns)
+
+
 def _check_shared_tag(recipe: Recipe, recipes: Mapping[str, Recipe]) -> None:
     for name, other in recipes.items():
         if other.secrets != recipe.secrets and other.tag == recipe.tag:
@@ -140,30 +153,17 @@ def _drop_build_secrets(result: Translated) -> None:
         result.section("secrets").pop(name, None)
 
 
-def _context_notes(context: BuildContext, rules: str) -> Iterator[str]:
-    """Name the files that the user should decide about.
-
-    :param rules: path of the context's .dockerignore.
-    """
-    if paths := context.with_content(context.inherited):
+def _context_notes(context: BuildContext) -> Iterator[str]:
+    if paths := [one.path for one in context.withheld if one.reason is not Reason.IGNORED]:
+        edit = decision(paths, context.rules)
+        yield f"the build does not get {', '.join(paths)}, which may have secrets. To end this note, add {edit}"
+    if paths := [one.path for one in context.withheld if one.reason is Reason.IGNORED]:
         yield (
-            f"{WARNING}the build gets {', '.join(paths)}, so its image may have secrets. {_edit(paths, rules)}. "
-            "Either edit builds a new image"
-        )
-    if paths := context.with_content(context.suspect):
-        yield f"{WARNING}the build gets {', '.join(paths)}, and such files often have secrets. {_edit(paths, rules)}"
-    if paths := context.with_content(context.withheld):
-        yield (
-            f"the build does not get {', '.join(paths)}, which may have secrets. {_edit(paths, rules)}. "
-            "Either edit ends this note"
+            f"the build does not get {names_in_short(paths)}, which git ignores. If the build needs such a file, "
+            f"add its path with a `!` to {context.rules}"
         )
     if paths := context.uncommitted:
         yield (
-            f"the build gets {names_in_short(paths)}, which git ignores, so another clone may build another "
-            f"image. List what the image does not need in {rules}"
+            f"the build gets {names_in_short(paths)}, but git keeps no empty directory, so another clone builds "
+            f"another image. List what the image does not need in {context.rules}"
         )
-
-
-def _edit(paths: Sequence[str], rules: str) -> str:
-    lines = " and ".join(f"`{literal(path)}`" for path in paths)
-    return f"Add {lines} to {rules}, or a line like `!{literal(paths[0])}` if the build needs that file"

@@ -14,7 +14,6 @@ from itertools import islice
 from pathlib import Path
 from typing import Any
 
-from metalswarm.compose.builds.inheritance import inherited_paths, without_state
 from metalswarm.compose.builds.project_files import ProjectFiles
 from metalswarm.compose.builds.spec import Build
 from metalswarm.compose.history import runs_unadapted, unadapted_warning
@@ -131,14 +130,11 @@ def _route_containers(result: Translated, spec: DockerStackSpec, workspace: Work
 
 
 def _read_builds(result: Translated, project: _Project, workspace: Workspace, problems: Problems) -> tuple[Build, ...]:
-    root, inherits = workspace.root, inherited_paths(result.stack, workspace.last_plans)
     try:
-        builds = tag_built_images(result, project.source(), root, project.folder, workspace.left_out, inherits)
+        return tag_built_images(result, project.source(), workspace.root, project.folder, workspace.left_out)
     except SettingsError as error:
         problems.lines += error.problems
         return ()
-    result.notes += without_state(builds, workspace.last_plans)
-    return builds
 
 
 def _check_builder(spec: DockerStackSpec, problems: Problems, place: Place) -> None:

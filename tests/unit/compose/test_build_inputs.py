@@ -1,28 +1,28 @@
-"""A build gets no known secret, its tag follows all its inputs, and a stack of release 0.5 keeps its tags."""
+"""A build gets no secret and lacks no file unnoticed, and its tag follows all its inputs."""
 
 from __future__ import annotations
 
+import json
 import re
+import subprocess
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from metalswarm.compose.builds.dockerfile import used_images
-from metalswarm.compose.history import only_remembered
+from metalswarm.compose.builds.withholding import WITHHELD, lost_build_files
 from metalswarm.compose.prepare import Prepared
-from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.compose.projects.build_recipe import BadBuild, RecipeReader
 from metalswarm.compose.projects.secret_files import find_secret_files
 from metalswarm.compose.stacks import read_sources
-from metalswarm.errors import SettingsError
 from tests.unit.compose.projects import SEED, prepare, refusals, services
 from tests.unit.small_fleet import document, small_fleet
 
 with_compose = pytest.mark.usefixtures("compose_bin")
 
 DOCKERFILE = {"Dockerfile": "FROM scratch\nCOPY . /app\n"}
-KEY = "-----BEGIN " + "PRIVATE KEY-----\n"
+KEY = "-----BEGIN " + "PRIVATE KEY-----\n" + "madeup" * 10 + "\n"
+WEB = DOCKERFILE | {"compose.yaml": "services: {web: {build: .}}"}
 WITH_SECRETS = DOCKERFILE | {
     "compose.yaml": """services:
       web: {build: ., env_file: web.env, volumes: ["./tls:/tls:ro"], secrets: [own]}
@@ -43,14 +43,19 @@ def write(directory: Path, files: dict[str, str]) -> None:
         (directory / name).write_text(text)
 
 
-def built(root: Path, files: dict[str, str], last: dict[str, Any] | None = None) -> Prepared:
-    """Prepare the stack as the Pulumi program does, which gets only some keys of the last plans."""
-    plans = {stack: only_remembered(plan) for stack, plan in (last or {}).items()}
-    return prepare(root, files, plans.copy, compose=True, build=True)
+def built(root: Path, files: dict[str, str]) -> Prepared:
+    return prepare(root, files, compose=True, build=True)
+
+
+def repository(root: Path, files: dict[str, str]) -> None:
+    """Write the files of the stack, and add those to git's index that it does not ignore."""
+    write(root / "shop", files)
+    for command in (["init"], ["add", "shop"]):
+        subprocess.run(["git", *command], cwd=root, check=True, capture_output=True)
 
 
 def context(prepared: Prepared) -> set[str]:
-    return {*prepared.sources[0].builds[0].recipe.context.files} - {"Dockerfile", ".dockerignore"}
+    return {*prepared.sources[0].builds[0].recipe.context.files} - {"Dockerfile", ".dockerignore", ".gitignore"}
 
 
 def image(prepared: Prepared, service: str = "web") -> str:
@@ -70,13 +75,62 @@ def test_a_known_secret_enters_a_build_only_by_its_own_name(tmp_path):
 
 
 @with_compose
-def test_files_whose_names_suggest_secrets_get_a_warning_until_a_line_names_them(tmp_path):
-    names = (".env.local", ".env.example", "front/.env", "front/.npmrc", "my.env")
-    files = DOCKERFILE | {"compose.yaml": "services: {web: {build: .}}"} | dict.fromkeys(names, "A=made-up")
-    (note,) = (note for note in built(tmp_path, files).notes if "the build" in note)
-    assert "warning: the build gets .env.local, front/.env, front/.npmrc, and such files often have secrets" in note
-    decided = built(tmp_path, {".dockerignore": "**/.env*\n!front/.npmrc"})
-    assert not [note for note in decided.notes if "the build" in note]
+def test_files_that_look_secret_stay_out_until_a_line_names_them(tmp_path):
+    names = (".env.production", ".npmrc", "dns.env", "front/.env", "shop.dump")
+    keys = {"certs/key.pem": f"a certificate\n{KEY}", "account.json": json.dumps({"private_key": KEY})}
+    harmless = {".env.example": "A=", "empty.env": "", "pem.py": f"HEADER = {KEY.split()[:3]}\n{KEY.splitlines()[0]}"}
+    prepared = built(tmp_path, WEB | dict.fromkeys(names, "A=made-up") | keys | harmless)
+    assert context(prepared) == {*harmless}
+    (note,) = (note for note in prepared.notes if "the build" in note)
+    assert f"does not get {', '.join(sorted([*names, *keys]))}, which may have secrets" in note
+    assert context(built(tmp_path, {".dockerignore": "!certs\n!*.env\n!.npmrc"})) == {*harmless, ".npmrc"}
+
+
+@with_compose
+def test_files_that_git_ignores_stay_out_until_a_line_asks_for_them(tmp_path):
+    ignored = dict.fromkeys(["src/customers.csv", "src/api_pb2.py", ".cache/a/b"], "made-up")
+    repository(tmp_path, WEB | {".gitignore": "*.csv\n*_pb2.py\n.cache", "src/app.py": ""})
+    clone, prepared = built(tmp_path, {}), built(tmp_path, ignored)
+    assert image(prepared) == image(clone)
+    assert any("not get .cache, src/api_pb2.py, src/customers.csv, which git ignores" in one for one in prepared.notes)
+    asked = built(tmp_path, {".dockerignore": "*\n!src\n!src/**\n!**/*_pb2.py\n!.cache/*"})
+    assert context(asked) == {"src/app.py", "src/api_pb2.py", ".cache/a/b"}
+
+
+@with_compose
+@pytest.mark.parametrize(
+    ("files", "path"),
+    [
+        ({".gitignore": "dist", "dist/app.js": "1"}, "dist"),
+        ({".gitignore": "*.jar", "app.jar": "1", "Dockerfile": 'FROM a\nCOPY --link ["./*.jar", "/"]'}, "app.jar"),
+        ({".gitignore": ".next", ".next/static/a": "1", "Dockerfile": "FROM a\nCOPY .next/static /"}, ".next"),
+        ({".env.production": "VITE_URL=/api"}, ".env.production"),
+        ({"tests/key.pem": KEY}, "tests/key.pem"),
+    ],
+)
+def test_a_build_that_may_need_a_withheld_file_is_refused_until_a_line_decides(tmp_path, files, path):
+    repository(tmp_path, WEB | files)
+    (refusal,) = refusals(tmp_path, {}, compose=True, build=True)
+    assert f"the build may need {path}, " in refusal
+    assert f"add `{path}` to shop/.dockerignore" in refusal
+    assert not context(built(tmp_path, {".dockerignore": path}))
+    assert context(built(tmp_path, {".dockerignore": f"!{path}"})) == files.keys() - {".gitignore", "Dockerfile"}
+
+
+@with_compose
+def test_a_generated_directory_brings_no_secret_with_it(tmp_path):
+    repository(tmp_path, WEB | {".gitignore": "dist", "dist/app.js": "1", "dist/.env": "A=b", "dist/key": KEY})
+    assert context(built(tmp_path, {".dockerignore": "!dist"})) == {"dist/app.js"}
+    own_context = {"compose.yaml": "services: {web: {build: {context: dist, dockerfile: ../Dockerfile}}}"}
+    assert context(built(tmp_path, own_context)) == {"app.js"}
+
+
+@with_compose
+def test_git_decides_before_the_first_commit_and_its_failure_is_refused(tmp_path):
+    subprocess.run(["git", "init"], cwd=tmp_path, check=True, capture_output=True)
+    assert not context(built(tmp_path, WEB | {".gitignore": "token", "token": "made-up"}))
+    (tmp_path / ".git/index").write_text("damaged")
+    assert "could not find out which files git ignores (fatal: " in refusals(tmp_path, {}, compose=True, build=True)[0]
 
 
 @with_compose
@@ -124,48 +178,27 @@ def test_a_build_does_not_get_the_env_file_that_compose_reads_from_a_variable(tm
 
 
 @with_compose
-def test_a_stack_of_release_0_5_keeps_its_tag_and_its_files_until_the_edit(tmp_path):
-    released = "shop-web:f180be942b6d"  # from release 0.5 with these files
-    (tmp_path / "shop/uploads").mkdir(parents=True)
-    upgraded = built(tmp_path, WITH_SECRETS, {"shop": {"built": [f"image {released} is built"]}})
-    assert image(upgraded) == released
-    plan = upgraded.plan(SEED)
-    (warning,) = (str(line) for line in StacksUpdate(plan, plan, upgraded.notes).additions() if "build" in str(line))
-    assert "the build gets .env, inactive, tls/key.pem, web.env, so its image may have secrets" in warning
-    assert built(tmp_path, {}, plan).plan(SEED) == plan
-    without_state = prepare(tmp_path, {}, compose=True, build=True)
-    assert any("its builds still get these files" in note for note in without_state.notes)
+def test_an_upgraded_stack_is_refused_until_a_line_decides_about_the_files_that_its_image_loses(tmp_path):
+    running = built(tmp_path, WEB | {".env": "A=made-up"}).plan(SEED)
+    released = {"shop": {key: value for key, value in running["shop"].items() if key != WITHHELD}}
+    assert not [*lost_build_files(released, running)], "the same image"
 
-    more = WITH_SECRETS["compose.yaml"].replace("web.env", "[web.env, new.env]")
-    assert image(built(tmp_path, {"compose.yaml": more, "new.env": "A=b"}, plan)) == released
-    assert ".env" in context(built(tmp_path, {"app.py": ""}, plan))
-
-    lines = re.findall(r"`([^!`]+)`", warning)
-    edited = built(tmp_path, {".dockerignore": "\n".join(lines)}, plan)
-    assert context(edited) == {"app.py", "tls/chain.pem"}
-    assert not [note for note in edited.notes if "the build gets" in note]
+    released["shop"]["built"] = ["image shop-web:f180be942b6d is built"]
+    wanted = built(tmp_path, {".npmrc": "token=made-up"}).plan(SEED)
+    (refusal,) = lost_build_files(released, wanted)
+    assert "next: add `.env` and `.npmrc` to shop/.dockerignore" in refusal
+    assert not [*lost_build_files(released, built(tmp_path, {".dockerignore": ".env\n!.npmrc"}).plan(SEED))]
+    assert not [*lost_build_files({"shop": released["shop"] | {WITHHELD: {}}}, wanted)], "built by this release"
 
 
 @with_compose
-def test_a_stack_of_this_release_inherits_nothing(tmp_path):
-    first = built(tmp_path, DOCKERFILE | {"compose.yaml": "services: {web: {build: .}}"})
-    assert image(built(tmp_path, {".env": "A=made-up"}, first.plan(SEED))) == image(first)
-
+def test_an_empty_directory_is_in_the_image_and_in_its_tag(tmp_path):
+    first = built(tmp_path, WEB)
     (tmp_path / "shop/uploads").mkdir()
-    later = built(tmp_path, {}, first.plan(SEED))
+    later = built(tmp_path, {})
     assert image(later) != image(first)
     later.sources[0].builds[0].recipe.context.copy_to(tmp_path / "copy")
     assert (tmp_path / "copy/uploads").is_dir()
-
-
-@with_compose
-def test_an_unreadable_state_is_refused_only_where_it_decides(tmp_path):
-    def unreadable() -> dict[str, Any]:
-        raise SettingsError(["no backend"])
-
-    settings = {"last_plans": unreadable, "compose": True, "build": True}
-    prepare(tmp_path, DOCKERFILE | {"compose.yaml": "services: {web: {build: .}}"}, **settings)
-    assert "how .env was built (no backend)" in refusals(tmp_path, {".env": "A=b"}, **settings)[0]
 
 
 @with_compose

@@ -101,9 +101,6 @@ def test_a_clone_with_other_modes_and_line_ends_builds_the_same_files(tmp_path: 
     copied = {file.name: (file.read_bytes(), file.stat().st_mode & 0o777) for file in (tmp_path / "copy").iterdir()}
     assert (copied["app.py"], copied["dos.txt"]) == ((b"1\n", 0o755), (b"1\r\n", 0o644))
 
-    notes = built(tmp_path / "a", {".gitignore": "dist\n*.log", "dist/a.js": "", "a.log": ""}).notes
-    assert any("the build gets dist, which git ignores" in note for note in notes)
-
 
 def test_an_edit_after_the_preview_does_not_get_the_previewed_tag(tmp_path: Path) -> None:
     (build,) = built(tmp_path).sources[0].builds
