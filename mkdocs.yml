@@ -88,8 +88,6 @@ nav:
       - operations/pull-requests.md
       - operations/programs.md
       - operations/own-resources.md
-      - upgrade.md
-      - operations/earlier-releases.md
       - operations/leave.md
   - Failures:
       - failures/recovery.md

@@ -13,7 +13,8 @@ __all__ = ["CHECKOUT", "build", "copy_sources", "install", "make_environment"]
 
 CHECKOUT = Path(__file__).resolve().parents[1]
 _PROGRAM = ("components", "lab", "metalswarm", "providers", "pyproject.toml", "schema", "tools")
-_MANUAL = ("CONTRIBUTING.md", "LICENSE", "Pulumi.dev.yaml", "README.md", "SECURITY.md", "docs", "examples", "stacks")
+_PAGES = ("CHANGELOG.md", "CONTRIBUTING.md", "README.md", "SECURITY.md")
+_MANUAL = (*_PAGES, "LICENSE", "Pulumi.dev.yaml", "docs", "examples", "stacks")
 
 
 def copy_sources(folder: Path) -> Path:

@@ -1,4 +1,4 @@
-"""A running cluster of release 0.3 with a database, upgraded as docs/upgrade.md says."""
+"""A running cluster of release 0.3 with a database, upgraded as CHANGELOG.md says."""
 
 from __future__ import annotations
 

@@ -20,6 +20,7 @@ from metalswarm.volumes.records.known import Known
 
 RELEASED = Path(__file__).parents[1] / "released"
 NUMBERED = sorted(path.name for path in RELEASED.glob("*.*"))
+COMMITS = {"0.6": "3b4c0555"}
 OWNERS = {"70effa7": "team/prod", **dict.fromkeys(NUMBERED, "metalswarm/dev")}
 NOT_DEFAULT = {bool: True, int: 7, str: "text", list: ["text"], dict: {"cpus": 7}}
 
@@ -41,11 +42,10 @@ def read_as_json(data, host):
 @pytest.mark.parametrize("release", [release for release in NUMBERED if release not in ("0.3", "0.4", "0.5")])
 def test_the_state_was_written_by_the_commit_of_its_release(release):
     """Earlier states do not name their release."""
-    commit = json.loads((RELEASED / release / "surface.json").read_text())["commit"]
     resources = json.loads((RELEASED / release / "dev.json").read_text())["deployment"]["resources"]
     (written_by,) = {one["inputs"][RELEASE] for one in resources if RELEASE in one.get("inputs", {})}
     assert written_by.startswith(f"{release}.")
-    assert f"+g{commit}" in written_by
+    assert f"+g{COMMITS[release]}" in written_by
 
 
 @each_release

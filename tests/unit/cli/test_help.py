@@ -8,7 +8,7 @@ from typer.testing import CliRunner
 
 from metalswarm.cli.help import EXAMPLES, GROUPS
 from metalswarm.cli.main import app
-from tests.surface import commands_of
+from tests.unit.cli.commands import commands_of
 
 ROOT = typer.main.get_command(app)
 

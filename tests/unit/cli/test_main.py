@@ -14,7 +14,7 @@ from metalswarm.advice import naming_stack
 from metalswarm.cli import start
 from metalswarm.cli.main import app, main
 from metalswarm.errors import MetalError
-from tests.surface import commands_of
+from tests.unit.cli.commands import commands_of
 
 
 def said(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], *arguments: str) -> str:

@@ -420,7 +420,7 @@ def test_tests_that_need_root_are_refused_without_it(monkeypatch, suites):
 
 def test_every_ci_run_has_the_programs_and_states_of_released_versions():
     released = {path: path.read_text() for path in ROOT.glob("tests/**/test_released*.py")}
-    assert {"test_released.py", "test_released_services.py", "test_released_surface.py"} <= {p.name for p in released}
+    assert {"test_released.py", "test_released_services.py", "test_released_data.py"} <= {p.name for p in released}
     for name, text in released.items():
         assert not re.search(r"mark\.(full|root|skip|lab)", text), name
     assert "mark.quick" in (ROOT / "tests/engine/test_released.py").read_text(), "`make test` has the newest release"

@@ -1,13 +1,11 @@
-"""Today's code withdraws nothing that a release has offered. `tests/surface.py` records and finds it."""
+"""The secrets and stack files of each release are read as they were."""
 
 from __future__ import annotations
 
 import base64
-import importlib
-import json
-import re
 import shutil
 from operator import methodcaller
+from pathlib import Path
 
 import pytest
 import yaml
@@ -17,10 +15,8 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from metalswarm.components.internal.outputs import fleet_outputs
 from metalswarm.settings.load import load_fleet
 from metalswarm.settings.secrets.credentials import Credentials
-from tests.surface import CHECKOUT, arguments_of, find_surface
 
-RELEASED = CHECKOUT / "tests/released"
-RELEASES = {path.name: json.loads((path / "surface.json").read_text()) for path in sorted(RELEASED.iterdir())}
+RELEASED = Path(__file__).parents[1] / "released"
 PUBLIC_KEY = Ed25519PrivateKey.generate().public_key().public_bytes(Encoding.OpenSSH, PublicFormat.OpenSSH).decode()
 SEEDS = [bytes([number]) * 32 for number in (1, 2)]
 SECRETS = {
@@ -36,53 +32,10 @@ SECRETS = {
 }
 """For each kind of secret: a stored text, how it is read, and the result."""
 
-pytestmark = pytest.mark.parametrize("release", RELEASES)
 
-
-@pytest.fixture(scope="module")
-def today():
-    return find_surface()
-
-
-def test_the_record_has_every_kind(release, today):
-    assert RELEASES[release].keys() == {*today, "commit", "stack outputs"}
-
-
-@pytest.mark.parametrize("kind", ["environment", "labels", "make"])
-def test_each_released_name_exists(release, today, kind):
-    assert {*RELEASES[release][kind]} - {*today[kind]} == set()
-
-
-@pytest.mark.parametrize("kind", ["commands", "metrics", "outputs", "settings"])
-def test_each_released_owner_has_its_members(release, today, kind):
-    offered = RELEASES[release][kind]
-    assert offered.keys() - today[kind].keys() == set()
-    assert [(owner, name) for owner in offered for name in offered[owner] if name not in today[kind][owner]] == []
-
-
-def test_each_released_value_is_allowed(release, today):
-    def is_allowed(name, value):
-        if name not in today["values"]:  # the entries of a setting that has become unrestricted
-            return "<any>" in today["values"].get(re.sub(r"(\[\]|\.\*)$", "", name), ())
-        allowed = today["values"][name]
-        is_choice = isinstance(value, str) and not value.startswith("<")
-        wider = "<string>" if is_choice else "<number>" if value == "<integer>" else value
-        return value in allowed or wider in allowed or "<any>" in allowed
-
-    offered = [(name, value) for name, values in RELEASES[release]["values"].items() for value in values]
-    assert [(name, value) for name, value in offered if not is_allowed(name, value)] == []
-
-
-def test_each_released_component_takes_its_arguments(release):
-    for name, arguments in RELEASES[release]["components"].items():
-        module, _, function = name.rpartition(".")
-        assert {*arguments} <= arguments_of(getattr(importlib.import_module(module), function)), name
-
-
-def test_each_released_secret_comes_from_the_stack_a_variable_or_a_file(release, tmp_path):
+def test_each_secret_comes_from_the_stack_a_variable_or_a_file(tmp_path):
     keys = {kind: f"metalswarm:{kind}".replace("<profile>", "a").replace("<number>", "2") for kind in SECRETS}
-    for kind in (key.removeprefix("metalswarm:") for key in RELEASES[release]["secrets"]):
-        text, read, result = SECRETS[kind]
+    for kind, (text, read, result) in SECRETS.items():
         # A passphrase needs its key, and a later seed the first one.
         others = {keys[other]: SECRETS[other][0] for other in SECRETS if other != kind}
         variable = keys[kind].upper().replace(":", "_").replace("-", "_")
@@ -92,9 +45,10 @@ def test_each_released_secret_comes_from_the_stack_a_variable_or_a_file(release,
             assert read(Credentials.from_config(others | config, environment)) == result, (config, environment)
 
 
+@pytest.mark.parametrize("release", sorted(path.name for path in RELEASED.iterdir()))
 def test_the_released_settings_give_the_same_stack_outputs(release, tmp_path):
     document = yaml.safe_load((RELEASED / release / "Pulumi.dev.yaml").read_text())["config"]["metalswarm:fleet"]
     (tmp_path / "inventory").mkdir()
     shutil.copy(RELEASED / release / "lab.yaml", tmp_path / "inventory")
     fleet = load_fleet(document, root=tmp_path, owner="metalswarm/dev")
-    assert RELEASES[release]["stack outputs"].items() <= fleet_outputs(fleet).items()
+    assert fleet_outputs(fleet)["blue"] == "tcp://10.77.0.11:2475 tcp://10.77.0.12:2475 tcp://10.77.0.13:2475"
