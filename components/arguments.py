@@ -160,7 +160,6 @@ class DockerHostArgs(TypedDict, total=False):
 
 
 class DockerStackArgs(TypedDict, total=False):
-    adapt: Input[bool | None]
     build: Input[bool]
     builder: Input[Literal["local", "cluster"] | None]
     compose: Input[bool | None]

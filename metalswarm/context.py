@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
+from typing import TYPE_CHECKING, Protocol, runtime_checkable
 
 from metalswarm.advice import unreachable_leaver
 from metalswarm.cluster.rollout_state.departures import Departures
@@ -201,7 +201,6 @@ class Context:
     :ivar before_takeover: called with the context, a host's access and the other stack that had the host, before it is
         claimed. Returns True if it still has volumes of that stack. Raises :class:`PlanRefused` if they could be used.
     :ivar after_release: called with the context, the access of a released host, and the owner of its volumes.
-    :ivar last_plans: returns the plans of a cluster's Docker stacks in the state.
     :ivar declared_minimums: called with the context and a cluster. Returns the minimum of healthy replicas that the
         Compose files of this update give each service.
     :ivar saved_host_key: returns a host's SSH key in the stack's state. A host without one was never set up.
@@ -222,7 +221,6 @@ class Context:
     )
     before_takeover: Callable[[Context, Access, str], bool] = field(default=lambda *_: True, repr=False, compare=False)
     after_release: Callable[[Context, Access, str], None] = field(default=lambda *_: None, repr=False, compare=False)
-    last_plans: Callable[[str], Mapping[str, Any]] = field(default=lambda cluster: {}, repr=False, compare=False)
     declared_minimums: Callable[[Context, str], Mapping[str, int]] = field(
         default=lambda *_: {}, repr=False, compare=False, kw_only=True
     )

@@ -16,8 +16,8 @@ from metalswarm.actions import Line
 from metalswarm.cluster.diff import plain
 from metalswarm.compose.builds.withholding import lost_build_files
 from metalswarm.compose.consul import untrusted_rotations
-from metalswarm.compose.history import lost_dotenvs
 from metalswarm.compose.previews.handovers import describe_handovers
+from metalswarm.compose.previews.unasked import lost_dotenvs
 from metalswarm.deployment.record import Record, plans_in, services_in, stack_of, with_consul_in
 from metalswarm.deployment.stopped import describe_retry, describe_stopped, retried_in
 from metalswarm.errors import MetalError, PlanRefused

@@ -21,7 +21,6 @@ from metalswarm.errors import SettingsError
 from metalswarm.features.backups.login import check_logins
 from metalswarm.features.timer_inputs import has_schedules, with_timers
 from metalswarm.runtime.program.emptied import hosts_registered
-from metalswarm.runtime.program.last_plans import last_plans_of
 from metalswarm.settings.codec import encode
 from metalswarm.settings.secrets.credentials import Credentials, secret_names
 from metalswarm.settings.spec import ClusterSpec, Fleet
@@ -134,10 +133,7 @@ class StackSecrets(dict[str, tuple[str, str]]):
         outputs = OutputCache(seed)
         # A machine without the command leaves the check of the files to a manager.
         normalise = partial(normalise_here, outputs=outputs) if has_docker() else None
-        last_plans = last_plans_of(fleet.owner, cluster.id)
-        prepared = prepare_stacks(
-            fleet, cluster.id, Path.cwd(), values, normalise=normalise, last_plans=last_plans, outputs=outputs
-        )
+        prepared = prepare_stacks(fleet, cluster.id, Path.cwd(), values, normalise=normalise, outputs=outputs)
         found.stacks, found.plan = prepared.digests(seed), prepared.plan(seed)
         found.notes = (*prepared.notes, *prepared.unguarded)
         found.has_schedules = any(map(has_schedules, prepared.sources))

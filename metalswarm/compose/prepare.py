@@ -8,21 +8,19 @@ from pathlib import Path
 from typing import Any
 
 from metalswarm.compose.checking.checks import check_stacks
-from metalswarm.compose.consul import check_access, with_consul, without_access
-from metalswarm.compose.history import remembered
-from metalswarm.compose.last_plans import LastPlans
+from metalswarm.compose.consul import CONSUL, check_access, with_consul, without_access
 from metalswarm.compose.output_cache import OutputCache
 from metalswarm.compose.previews.differences import find_differences
 from metalswarm.compose.previews.notes import find_notes
 from metalswarm.compose.previews.plan import plan_stack
 from metalswarm.compose.previews.sites import plan_sites
+from metalswarm.compose.previews.unasked import reading_facts
 from metalswarm.compose.services.late_defaults import LateDefaults, find_late_defaults, with_defaults
 from metalswarm.compose.services.routes import with_routes
 from metalswarm.compose.services.safe_updates import warn_of_unguarded, with_safe_updates
 from metalswarm.compose.services.schedules import with_idle_jobs
 from metalswarm.compose.source import Source
 from metalswarm.compose.stacks import read_sources
-from metalswarm.compose.translating.translation import without_retries
 from metalswarm.errors import SettingsError
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import Fleet
@@ -67,7 +65,8 @@ class Prepared:
 
     def _plan_of(self, source: Source, seed: bytes) -> dict[str, Any]:
         normal = self.normal.get(source.name)
-        return plan_stack(source, normal, seed) | plan_sites(source, normal or {}) | remembered(source)
+        consul = {CONSUL: [*source.consul.trusted]} if source.consul and source.consul.trusted else {}
+        return plan_stack(source, normal, seed) | plan_sites(source, normal or {}) | reading_facts(source) | consul
 
 
 def prepare_stacks(
@@ -77,7 +76,6 @@ def prepare_stacks(
     values: Mapping[str, str],
     *,
     normalise: Callable[[Source], Mapping[str, Any]] | None,
-    last_plans: LastPlans = dict,
     outputs: OutputCache | None = None,
 ) -> Prepared:
     """Read the Docker stacks of a cluster and check them together.
@@ -86,17 +84,16 @@ def prepare_stacks(
     :param root: the project's folder.
     :param values: secrets by profile.
     :param normalise: returns the result of `docker stack config`. With None, only what needs no result is checked.
-    :param last_plans: by default, all stacks count as new.
     :param outputs: earlier results of Docker Compose.
     :raises SettingsError: with every problem found.
     """
-    sources = read_sources(fleet, cluster, root, values, last_plans, outputs)
+    sources = read_sources(fleet, cluster, root, values, outputs)
     problems = Problems()
     normal: dict[str, Mapping[str, Any]] = {}
     for source in sources if normalise else ():
         assert normalise is not None
         try:
-            normal[source.name] = without_retries(normalise(source), source.unretried)
+            normal[source.name] = normalise(source)
         except SettingsError as error:
             problems.lines += error.problems
     normal = with_routes(sources, normal)

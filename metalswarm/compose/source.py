@@ -58,12 +58,8 @@ class Source:
     :ivar dotenv: variables in a `.env` that is not read; None if `compose` is set, or the files are not the user's.
     :ivar awaited: services whose end another one waits for, which `files` no longer tell.
     :ivar depends: with `compose: true`, the names in `depends_on` of each service, which the translation drops.
-    :ivar unretried: with `compose: true`, the awaited jobs with `restart: "no"`, for which `files` still have retries.
     :ivar safe_updates: that key of its cluster.
     :ivar is_proxied: its cluster has `https`, and its files may have labels for the proxy.
-    :ivar routes_containers: the translation gives the Traefik labels of containers to the proxy.
-    :ivar is_adapted: the translation has all adaptations that the files need.
-    :ivar adapts_by_default: it has some, and the key `adapt` is not set.
     :ivar used_dotenv, missing_dotenv: with `compose: true`, path of a `.env` that has values, or that does not exist.
     :ivar renamed: the name in `written` of each service that has another one in `files`.
     :ivar unread: note about a file that Compose would read, and that may explain a refusal.
@@ -87,12 +83,8 @@ class Source:
     dotenv: frozenset[str] | None = None
     awaited: frozenset[str] = frozenset()
     depends: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    unretried: frozenset[str] = frozenset()
     safe_updates: bool | None = False
     is_proxied: bool = False
-    routes_containers: bool = False
-    is_adapted: bool = False
-    adapts_by_default: bool = False
     used_dotenv: str = ""
     missing_dotenv: str = ""
     renamed: Mapping[str, str] = field(default_factory=dict)
@@ -150,7 +142,7 @@ def read_source(
     """
     before = len(problems.lines)
     given = secret_values(spec, values, problems, place)
-    for key in ("adapt", "one_host", "build", "builder"):
+    for key in ("one_host", "build", "builder"):
         if getattr(spec, key):
             problems.add((*place, key), "needs the translation of the files", "together with `compose: true`")
     reader = _Reader(root, spec, {**spec.environment, **given}, problems)

@@ -11,7 +11,6 @@ from metalswarm.compose.consul import ConsulAccess
 from metalswarm.compose.generated.portainer import portainer_stack
 from metalswarm.compose.generated.proxy import proxy_stack
 from metalswarm.compose.generated.workloads import translate_workloads
-from metalswarm.compose.last_plans import LastPlans
 from metalswarm.compose.output_cache import OutputCache
 from metalswarm.compose.projects.program import find_compose
 from metalswarm.compose.projects.project import Workspace, read_project
@@ -41,7 +40,6 @@ def read_sources(
     cluster: str,
     root: Path,
     values: Mapping[str, str],
-    last_plans: LastPlans = dict,
     outputs: OutputCache | None = None,
 ) -> tuple[Source, ...]:
     """Read the Docker stacks of a cluster.
@@ -56,7 +54,7 @@ def read_sources(
     place: Place = ("clusters", spec.name)
     found = [portainer_stack(spec, fleet.docker, values, problems), proxy_stack(spec, root, values, problems)]
     left_out = ProjectFiles.read(fleet, root) if any(stack.build for stack in spec.stacks.values()) else None
-    workspace = Workspace(root, values, last_plans, left_out, outputs, has_proxy=bool(spec.https))
+    workspace = Workspace(root, values, left_out, outputs, has_proxy=bool(spec.https))
     projects = _read_projects(spec, workspace, problems)
     for name, stack in spec.stacks.items():
         if stack.compose:

@@ -35,7 +35,6 @@ from metalswarm.deployment.release import Release, plan_releases
 from metalswarm.deployment.steps import Step, Steps
 from metalswarm.deployment.stopped import blames_version, retry_command
 from metalswarm.deployment.turn import Turn
-from metalswarm.deployment.unadapted import unasked_adaptations
 from metalswarm.deployment.verify import failed_updates
 from metalswarm.errors import Cancelled, ClusterError, MetalError, PlanRefused
 from metalswarm.swarm.health.state import Health
@@ -205,8 +204,7 @@ def _plan(
             wanted = [replace(stack, document=with_mtu(stack.document, mtu)) for stack in wanted]
         wanted = with_late_defaults(wanted, prepared.late_defaults, contents.services, api.nodes(), scope.restarts)
         plan = plan_stacks(wanted, contents, ctx.fleet.owner, manager=api.host, deployed=scope.recorded)
-    adaptations = unasked_adaptations(prepared, contents.services, scope.recorded)
-    if refused := [*plan.refused, *adaptations, *recreated_with_minimum(plan)]:
+    if refused := [*plan.refused, *recreated_with_minimum(plan)]:
         raise PlanRefused(
             f"the Docker stacks of {cluster} cannot be deployed:\n  " + "\n  ".join(one.what for one in refused),
             next_step="\n    ".join(one.next_step for one in refused),
@@ -295,8 +293,8 @@ def read_stacks(ctx: Context, cluster: str, root: Path) -> Prepared:
 
 def _prepare(ctx: Context, cluster: str, root: Path) -> Prepared:
     values = read_values(ctx.fleet.clusters[cluster], ctx.credentials)
-    last_plans, outputs = partial(ctx.last_plans, cluster), OutputCache(ctx.credentials.seed())
-    prepare = partial(prepare_stacks, ctx.fleet, cluster, root, values, last_plans=last_plans, outputs=outputs)
+    outputs = OutputCache(ctx.credentials.seed())
+    prepare = partial(prepare_stacks, ctx.fleet, cluster, root, values, outputs=outputs)
     if has_docker():
         return prepare(normalise=partial(normalise_here, outputs=outputs))
     manager = newest_manager(ctx, cluster, any_manager(ctx, cluster))

@@ -10,7 +10,6 @@ import pytest
 import yaml
 
 from metalswarm.wait import Pending, Run, wait_until
-from tests.lab.actions import report_of
 from tests.lab.stack import IMAGE, LabStack
 from tests.lab.test_compose import lab, running, stack, tasks
 
@@ -72,7 +71,7 @@ def test_swarm_kills_a_slow_start_and_a_check_of_its_own_name(stack: LabStack) -
     stack.ssh("n1", "docker stack rm raw")
 
 
-def test_a_running_project_changes_only_when_asked_and_then_works_as_in_compose(stack: LabStack) -> None:
+def test_a_project_works_as_in_compose(stack: LabStack) -> None:
     for host in ("n1", "n2"):
         stack.ssh(host, "mkdir -p /srv/media/films")
     (stack.project.folder / "server.key").write_text(KEY)
@@ -84,22 +83,13 @@ def test_a_running_project_changes_only_when_asked_and_then_works_as_in_compose(
         "play": service(volumes=["/srv/media/films:/films:ro"]),
         "db": service(volumes=["/data", "./server.key:/tls/key:ro"], environment={"A": "${PASSWORD:-changeme}"}),
     }
-    configure(stack, services, adapt=False)
-    stack.up().expect()
-    assert len(nodes_of(stack, "worker")) == 2
-    inside(stack, "web", "touch /uploads/photo")
-    inside(stack, "sort", "touch /media/films/film")
-    before = {name: running(stack, name) for name in ("web", "sort", "play", "db")}
-
-    # The configuration and the state of release 0.4. The new service has the stack deployed again.
-    services["nightly"] = service("echo sent", {"restart_policy": {"condition": "any", "delay": "24h"}})
     configure(stack, services)
     stack.up().expect()
-    assert {name: running(stack, name) for name in before} == before
-    assert len(nodes_of(stack, "worker")) == 2
-    assert any("Set `adapt: true`" in line for line in report_of(stack.preview().expect()).lines)
+    inside(stack, "web", "touch /uploads/photo")
+    inside(stack, "sort", "touch /media/films/film")
+    before = {name: running(stack, name) for name in ("web", "sort")}
 
-    services["nightly"]["environment"] = {"VERSION": "2"}
+    services["nightly"] = service("echo sent", {"restart_policy": {"condition": "any", "delay": "24h"}})
     services |= {
         "slow": service(f"/bin/busybox sleep 8; {SERVE}", healthcheck=check("/usr/bin/curl", "-f", "127.0.0.1")),
         "store": service(healthcheck=check("/usr/bin/curl", "-fm2", "http://store"), volumes=with_curl(stack)),
@@ -108,7 +98,10 @@ def test_a_running_project_changes_only_when_asked_and_then_works_as_in_compose(
         "proxy": service(volumes=["/var/run/docker.sock:/docker.sock:ro", *with_curl(stack)]),
     }
     services["slow"]["volumes"] = with_curl(stack)
-    configure(stack, services, adapt=True)
+    configure(
+        stack,
+        services,
+    )
     stack.up().expect()
     assert (running(stack, "web"), running(stack, "sort")) == (before["web"], before["sort"])
     assert len(nodes_of(stack, "web", "worker")) == 1
@@ -121,7 +114,7 @@ def test_a_running_project_changes_only_when_asked_and_then_works_as_in_compose(
     inside(stack, "app", "touch /sockets/app")
     assert inside(stack, "search-node", "ls /sockets") == "app"
 
-    # Each group follows the one service that has to move. The state now remembers the adaptations.
+    # Each group follows the one service that has to move.
     inside(stack, "db", "touch /data/row")
     services["worker"]["volumes"] = ["uploads:/uploads"]
     targets = {name: "n2" if running(stack, name)[0] == "n1" else "n1" for name in ("web", "proxy", "db")}

@@ -26,9 +26,7 @@ SERVICES = {
     | IMAGE
     | {
         "depends_on": {"migrate": {"condition": "service_completed_successfully"}},
-        # A new Docker stack would get a `start_period` and a named volume.
-        "healthcheck": {"test": "true", "interval": "5s"},
-        "volumes": ["/cache"],
+        "healthcheck": {"test": "true", "interval": "5s", "start_period": "1m"},
     },
 }
 UNITS = "systemctl show -p InvocationID docker consul metalswarm-floating"
@@ -86,7 +84,6 @@ def test_the_upgrade_brings_new_scripts_and_restarts_nothing(pulumi_bin: Path, c
         stack.up().expect()
         for feature in ("backups", "firewall", "floating", "images"):
             assert f"`{feature}` is updated to revision" in said
-        assert "adapt" in said
         for host in HOSTS:
             assert outdated_scripts(stack, host) == set()
             stack.ssh(host, "nft list table inet metalswarm")

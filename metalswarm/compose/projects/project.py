@@ -9,15 +9,12 @@ import shutil
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from functools import partial
 from itertools import islice
 from pathlib import Path
 from typing import Any
 
 from metalswarm.compose.builds.project_files import ProjectFiles
 from metalswarm.compose.builds.spec import Build
-from metalswarm.compose.history import runs_unadapted, unadapted_warning
-from metalswarm.compose.last_plans import LastPlans
 from metalswarm.compose.output_cache import OutputCache
 from metalswarm.compose.projects.built_images import tag_built_images
 from metalswarm.compose.projects.program import FIXED_VARIABLES, Reading, find_compose, read_with_compose
@@ -65,7 +62,6 @@ class Workspace:
 
     root: Path
     values: Mapping[str, str] = field(repr=False)
-    last_plans: LastPlans
     left_out: ProjectFiles | None
     outputs: OutputCache | None
     has_proxy: bool
@@ -92,16 +88,13 @@ def read_project(
         reading = project.read()
         renamed = replace_dots(name, reading.document)
         local = {path: _read_local(root, project.folder, path) for path in {*local_paths(reading.document)}}
-        translation = partial(translate, name, reading.document, local, project.variables, one_host=spec.one_host)
-        result = translation(adapt=spec.adapt is not False)
-        if spec.adapt is None and result.risks and runs_unadapted(name, workspace.last_plans):
-            result = translation(adapt=False)
-            result.notes.append(unadapted_warning(result.risks))
-        routes = _route_containers(result, spec, workspace)
+        result = translate(name, reading.document, local, project.variables, one_host=spec.one_host)
     except SettingsError as error:
         problems.lines += map(project.source().masked, error.problems)
         problems.lines += filter(None, [project.unread])
         return None
+    if workspace.has_proxy:
+        route_containers(result)
     for key in given:
         if what := project.unused(key, reading.document):
             problems.add((*place, "secrets", key), what, "the name of a variable, or of a secret with `external: true`")
@@ -110,9 +103,7 @@ def read_project(
         what = f"no value for {', '.join(reading.unset)}, and there is no {project.dotenv}"
         result.refuse((), what, "a value in that file, or in `environment` or `secrets` of the stack")
     builds = _read_builds(result, project, workspace, problems) if spec.build else ()
-    by_default = spec.adapt is None and result.adapt and bool(result.risks)
-    source = replace(project.source(result), renamed=renamed, is_adapted=result.adapt, adapts_by_default=by_default)
-    source = replace(source, builds=builds, builder=spec.builder, routes_containers=routes)
+    source = replace(project.source(result), renamed=renamed, builds=builds, builder=spec.builder)
     notes = [
         *project.notes(reading),
         *undecodable_values(result, project.variables),
@@ -123,10 +114,6 @@ def read_project(
     services = reading.document.get("services") or {}
     depends = {key: tuple(service.get("depends_on") or ()) for key, service in services.items()}
     return replace(source, depends=depends, notes=tuple(f"{name}: {note}" for note in dict.fromkeys(notes)))
-
-
-def _route_containers(result: Translated, spec: DockerStackSpec, workspace: Workspace) -> bool:
-    return workspace.has_proxy and spec.adapt is not False and route_containers(result, workspace.last_plans)
 
 
 def _read_builds(result: Translated, project: _Project, workspace: Workspace, problems: Problems) -> tuple[Build, ...]:
@@ -324,7 +311,6 @@ class _Project:
             missing_dotenv="" if self.has_dotenv else self.dotenv,
             unread=self.unread,
             faults=tuple(result.faults) if result else (),
-            unretried=frozenset(result.unretried if result else ()),
         )
 
     def _from_env_files(self, document: Mapping[str, Any]) -> Iterator[tuple[str, str]]:

@@ -6,25 +6,16 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from metalswarm.compose.history import ROUTES_CONTAINERS
-from metalswarm.compose.last_plans import LastPlans
 from metalswarm.compose.services.routes import DOMAIN, is_routed, service_labels
 from metalswarm.compose.services.traefik_labels import definitions_in
-from metalswarm.compose.syntax.names import HTTPS
 from metalswarm.compose.translating.translated import Translated
-from metalswarm.errors import SettingsError
 
 _PORT = "loadbalancer.server.port"
 
 
-def route_containers(result: Translated, last_plans: LastPlans) -> bool:
-    """Move the labels to where the proxy of `https` reads them. Return False if the stack must stay as it is.
-
-    :raises SettingsError: the state cannot be read.
-    """
+def route_containers(result: Translated) -> None:
+    """Move the labels to where the proxy of `https` reads them."""
     services = {name: keys for name, keys in result.document["services"].items() if _routes_only_containers(keys)}
-    if services and _runs_unrouted(result.stack, last_plans):
-        return False
     for name, keys in services.items():
         labels = keys.pop("labels")
         moved = {label: re.sub(r"@docker\b", "@swarm", labels.pop(label)) for label in [*labels] if _is_traefik(label)}
@@ -33,7 +24,6 @@ def route_containers(result: Translated, last_plans: LastPlans) -> bool:
         if labels:
             keys["labels"] = labels
         result.notes.append(f"the proxy of `https` gets the Traefik labels of {name}")
-    return True
 
 
 def _is_traefik(label: str) -> bool:
@@ -44,16 +34,6 @@ def _routes_only_containers(keys: Mapping[str, Any]) -> bool:
     is_for_swarm = any(label == DOMAIN or _is_traefik(label) for label in service_labels(keys))
     labels = {label: value for label, value in (keys.get("labels") or {}).items() if _is_traefik(label)}
     return not is_for_swarm and is_routed({"deploy": {"labels": labels}})
-
-
-def _runs_unrouted(stack: str, last_plans: LastPlans) -> bool:
-    """Return True if release 0.5 has deployed the stack beside the proxy. Its services would restart and go public."""
-    try:
-        plans = last_plans()
-    except SettingsError as error:
-        what = f"stack {stack}: the state does not tell whether its Traefik labels are in use ({error.problems[0]})"
-        raise SettingsError([f"{what}; allowed: the same labels in `deploy.labels`"]) from None
-    return HTTPS in plans and stack in plans and not plans[stack].get(ROUTES_CONTAINERS)
 
 
 def _port_label(service: str, labels: Mapping[str, str], read: Mapping[str, Any]) -> dict[str, str]:

@@ -54,9 +54,6 @@ class Translated:
     :ivar ignored: keys without an equivalent that a service can run without, with the services that have them.
     :ivar suggested: names of the volumes that refusals suggest, by the local path that each replaces.
     :ivar may_end: services that look like setup steps, but stay services.
-    :ivar unretried: see :func:`metalswarm.compose.translating.translation.without_retries`.
-    :ivar adapt: see :meth:`adapts`.
-    :ivar risks: what goes wrong in Swarm without the adaptations.
     """
 
     stack: str
@@ -69,17 +66,6 @@ class Translated:
     notes: list[str] = field(default_factory=list)
     faults: list[Fault] = field(default_factory=list, repr=False)
     may_end: list[str] = field(default_factory=list)
-    unretried: list[str] = field(default_factory=list)
-    adapt: bool = True
-    risks: list[str] = field(default_factory=list)
-
-    def adapts(self, risk: str) -> bool:
-        """Note a risk, and return True if the document may be changed to avoid it.
-
-        Each rule that changes a document that release 0.4 has accepted must ask, because services would restart.
-        """
-        self.risks.append(risk)
-        return self.adapt
 
     @property
     def external_volumes(self) -> set[str]:

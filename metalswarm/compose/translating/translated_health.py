@@ -20,12 +20,10 @@ def adapt_health_check(service: Service) -> None:
     check = service.keys.get("healthcheck")
     if not check or check.get("disable") or check.get("test") == ["NONE"]:
         return
-    risk = f"{service.name} is killed if it starts slowly, because its health check has no `start_period`"
-    if "start_period" not in check and service.stack.adapts(risk):
+    if "start_period" not in check:
         _add_start_period(service)
     for name in _own_names_in_check(service):
-        if service.stack.adapts(f"the health check of {service.name} cannot resolve {name} before it has passed"):
-            _resolve_locally(service, name)
+        _resolve_locally(service, name)
 
 
 def _add_start_period(service: Service) -> None:

@@ -55,7 +55,7 @@ def name_anonymous_volumes(service: Service) -> None:
         loss = f"each new task of {service.name} starts with an empty {mount['target']}"
         if service.replicas > 1 or service.is_global:
             service.note(f"{loss}. If it holds data, give that volume a name")
-        elif service.stack.adapts(f"{loss} (copy its data out before any restart)"):
+        else:
             mount["source"] = service.new_volume(mount["target"])
 
 
@@ -81,10 +81,8 @@ def _local(service: Service, mount: Mapping[str, Any], local: Local) -> None:
 
 def _attach(service: Service, path: str, target: str, file: LocalFile) -> str:
     """Mount a file of this machine. Return `config`, or `secret` for a private key."""
-    stack, kind = service.stack, "config"
-    is_key = _PRIVATE_KEY.search(file.content)
-    if is_key and stack.adapts(f"`docker config inspect` shows the private key {path} of {service.name}"):
-        kind = "secret"
+    stack, is_key = service.stack, _PRIVATE_KEY.search(file.content)
+    kind = "secret" if is_key else "config"
     # The permissions differ between clones, so they must not change the document.
     if is_key or file.is_private:
         service.note(

@@ -49,7 +49,7 @@ def _place_group(result: Translated, members: Sequence[Service], shared: str) ->
             f"{WARNING}{who} cannot share {shared}, because their constraints select different hosts. If that is "
             f'intended, add `{STAYS_WITH}: ""` to their `deploy.labels`'
         )
-    elif result.adapts(f"{who} share {shared}, but may run on different hosts"):
+    else:
         _keep_together(members)
         if any(service.replicas > 1 for service in members):
             result.notes.append(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import copy
 import ipaddress
 import re
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
 from metalswarm.cluster.preview import names_in_short
@@ -17,7 +17,7 @@ from metalswarm.compose.translating.translated import Local, Service, Translated
 from metalswarm.compose.translating.translated_health import adapt_health_check
 from metalswarm.compose.translating.translated_placement import place_services
 
-__all__ = ["local_paths", "translate", "without_retries"]
+__all__ = ["local_paths", "translate"]
 
 _Rule = Callable[[Service, str, Any], None]
 """Called with the service, a key and its value."""
@@ -45,7 +45,6 @@ def translate(
     local: Mapping[str, Local],
     variables: Mapping[str, str],
     *,
-    adapt: bool = True,
     one_host: bool = False,
 ) -> Translated:
     """Return the document for Swarm. Each setting that it lacks has a note or a fault.
@@ -53,9 +52,9 @@ def translate(
     :param read: result of `docker compose config`.
     :param local: what is at each of :func:`local_paths`.
     :param variables: values for secrets and configs with `environment`.
-    :param adapt, one_host: as in the settings of the stack.
+    :param one_host: as in the settings of the stack.
     """
-    result = Translated(stack, read, local, adapt=adapt)
+    result = Translated(stack, read, local)
     services = [Service(result, name, keys) for name, keys in sorted((read.get("services") or {}).items())]
     result.document["services"] = {service.name: service.keys for service in services}
     if not services:
@@ -306,47 +305,21 @@ def _one_shot(service: Service) -> None:
 
 
 def _make_job(service: Service, *, is_awaited: bool) -> None:
-    service.at("deploy")["mode"] = "replicated-job"
-    how = "runs once per deployment"
-    if _add_restart_policy(service):
-        how += f", with up to {_ATTEMPTS} retries"
-        # Only an awaited job starts after the services that it needs. Another job needs its retries.
-        if is_awaited and _restarts(service.read) == "none":
-            service.stack.unretried.append(service.name)
+    deploy = service.at("deploy")
+    deploy["mode"], how = "replicated-job", "runs once per deployment"
+    if "restart_policy" not in deploy and "restart" not in service.keys:
+        # Only an awaited job starts after the services that it needs. For another job, they may not be ready.
+        if service.read.get("depends_on") and not (is_awaited and _restarts(service.read) == "none"):
+            deploy["restart_policy"] = {"condition": "on-failure", "delay": _DELAY, "max_attempts": _ATTEMPTS}
+            how += f", with up to {_ATTEMPTS} retries"
+        else:
+            deploy["restart_policy"] = {"condition": "none"}
     if not is_awaited:
         service.note(f"{service.name} is a job that {how}. If it should keep running, set `deploy.mode: replicated`")
 
 
 def _takes_requests(read: Mapping[str, Any]) -> bool:
     return DOMAIN in service_labels(read) or any(read.get(key) for key in ("ports", "expose", "healthcheck"))
-
-
-def _add_restart_policy(job: Service) -> bool:
-    """Give a job a restart policy, unless it has one. Return True if that adds retries."""
-    deploy = job.at("deploy")
-    if "restart_policy" in deploy or "restart" in job.keys:
-        return False
-    if job.read.get("depends_on"):
-        # Swarm starts it with the services that it needs, which may not be ready.
-        deploy["restart_policy"] = {"condition": "on-failure", "delay": _DELAY, "max_attempts": _ATTEMPTS}
-        return True
-    deploy["restart_policy"] = {"condition": "none"}
-    return False
-
-
-def without_retries(normal: Mapping[str, Any], jobs: Collection[str]) -> Mapping[str, Any]:
-    """Give one attempt to the awaited jobs with `restart: "no"`.
-
-    This follows the translation, because the translation is part of a stack's digest. With another digest than that
-    of release 0.5, an upgrade would run these jobs again.
-    """
-    if not jobs:
-        return normal
-    services = dict(normal["services"])
-    for name in jobs:
-        deploy = {**services[name]["deploy"], "restart_policy": {"condition": "none"}}
-        services[name] = {**services[name], "deploy": deploy}
-    return {**normal, "services": services}
 
 
 def _named(result: Translated, name: str, entry: Mapping[str, Any] | None) -> dict[str, Any]:

@@ -143,7 +143,6 @@ class ProviderProcess:
         """
         # Imported here, because the program and previews import this module too and do not need the clients.
         from metalswarm.context import Context
-        from metalswarm.runtime.command.saved_plans import read_last_plans
         from metalswarm.runtime.provider.stored_keys import StoredKeys
         from metalswarm.settings.load import load_fleet
         from metalswarm.settings.secrets.credentials import Credentials
@@ -183,7 +182,6 @@ class ProviderProcess:
                     declared_minimums=self._declared_minimums,
                     saved_host_key=keys.in_state,
                     expected_host_key=keys.expected,
-                    last_plans=partial(read_last_plans, owner),
                     revoked_keys=partial(self._revoked_keys, owner),
                 )
                 self.session.at_exit(self._ctx.close)

@@ -8,9 +8,6 @@ DESTROY = "pulumi-python:index:destroy"
 not belong to the `owner` and `stack`.
 """
 
-LAST_PLANS = "pulumi-python:index:lastPlans"
-"""Token of the function that tells how the Docker stacks of an `owner` and `cluster` were last deployed."""
-
 LOAD = "pulumi-python:index:load"
 """Token of the function that a program calls first. It watches the program's `lock`. Unless this is a `preview`, it
 imports the modules for a look at the living clusters of `owner`, while the program starts.

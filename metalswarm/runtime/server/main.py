@@ -18,17 +18,15 @@ from typing import Any
 import grpc
 
 from metalswarm.compat.classes import accept_former_names
-from metalswarm.compose.history import only_remembered
 from metalswarm.errors import PlanRefused, SettingsError
 from metalswarm.logs.debug_log import start_debug_log
-from metalswarm.runtime.command.saved_plans import read_last_plans
 from metalswarm.runtime.command.selected import RUN
 from metalswarm.runtime.provider.destroying import look_at_clusters
 from metalswarm.runtime.provider.presence import follow_program
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.provider.stack_state import read_built
 from metalswarm.runtime.provider.state_guards import check_stored_resources
-from metalswarm.runtime.server import CONTENTS, DESTROY, LAST_PLANS, LOAD, SECRECY, SETTINGS, SUMMARY
+from metalswarm.runtime.server import CONTENTS, DESTROY, LOAD, SECRECY, SETTINGS, SUMMARY
 from metalswarm.runtime.server.ending import Ending
 from metalswarm.runtime.server.engine import EngineLog
 from metalswarm.runtime.server.interceptor import RequestInterceptor
@@ -82,14 +80,6 @@ def _load(given: Mapping[str, Any]) -> dict[str, Any]:
     return {}
 
 
-def _last_plans(given: Mapping[str, Any]) -> dict[str, Any]:
-    try:
-        plans = read_last_plans(str(given["owner"]), str(given["cluster"]))
-    except SettingsError as error:
-        return {"error": error.problems[0]}
-    return {"plans": json.dumps({stack: only_remembered(plan) for stack, plan in plans.items()})}
-
-
 def _take_settings(given: Mapping[str, Any]) -> dict[str, Any]:
     process.take_settings(str(given["fleet"]))
     return {}
@@ -113,7 +103,6 @@ def main() -> None:
     functions = {
         CONTENTS: _contents,
         DESTROY: _is_destroy,
-        LAST_PLANS: _last_plans,
         LOAD: _load,
         SECRECY: _take_secrecy,
         SETTINGS: _take_settings,

@@ -60,6 +60,9 @@ def _one_file(value: Any) -> Any:
 
 
 def _stack(value: Any) -> Any:
+    if isinstance(value, Mapping) and "adapt" in value:
+        allowed = "the stack without that key. The preview names each running service that this changes"
+        raise problem("has the key `adapt`, but files are now always adapted to Swarm", allowed, shown=False)
     return {"files": value} if isinstance(value, str | list) else value
 
 
@@ -93,8 +96,6 @@ class DockerStackSpec(Setting):
     :ivar secrets: profiles of secrets, by the name of a variable or of an external secret in the files.
     :ivar compose: true reads the files with Docker Compose and translates them for Swarm. false reads them as
         `docker stack` does; so does the default, which warns of differences.
-    :ivar adapt: with `compose: true`, also translate what means something else in Swarm, such as shared paths and
-        health checks. By default, only a Docker stack that already runs without this is left as it is.
     :ivar one_host: with `compose: true`, keep all services on one host.
     :ivar build: with `compose: true`, an update builds and delivers the images of services with `build`.
     :ivar builder: the Docker Engine that builds, on this machine or on a host. Default: this machine's, if
@@ -107,7 +108,6 @@ class DockerStackSpec(Setting):
     environment: Mapping[_VariableName, Text] = field(default_factory=dict, repr=False)
     secrets: Mapping[_ObjectName, Profile] = field(default_factory=dict)
     compose: bool | None = field(default=None, kw_only=True)
-    adapt: bool | None = field(default=None, kw_only=True)
     one_host: bool = field(default=False, kw_only=True)
     build: bool = field(default=False, kw_only=True)
     builder: Literal["local", "cluster"] | None = field(default=None, kw_only=True)

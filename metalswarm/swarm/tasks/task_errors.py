@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from functools import partial
 
 from metalswarm.compose.stacks import read_sources
 from metalswarm.context import Context
@@ -107,7 +106,7 @@ class TaskErrors:
                 continue
             try:
                 values = read_values(ctx.fleet.clusters[cluster], ctx.credentials)
-                read_sources(ctx.fleet, cluster, ctx.folder, values, partial(ctx.last_plans, cluster))
+                read_sources(ctx.fleet, cluster, ctx.folder, values)
             except SettingsError as error:
                 cause = error.problems[0].partition("; allowed")[0]
                 return f"output not shown, because its secrets are unknown here: {cause}"

@@ -8,7 +8,6 @@ from typing import Any
 
 import pytest
 
-from metalswarm.compose.history import LastPlans
 from metalswarm.compose.normal_form import normalise_here
 from metalswarm.compose.prepare import Prepared, prepare_stacks
 from metalswarm.errors import SettingsError
@@ -26,18 +25,14 @@ def db(keys: str) -> str:
     return f"services:\n  db: {{image: 'postgres:17', {keys}}}\n"
 
 
-def prepare(
-    root: Path, texts: Files, last_plans: LastPlans = dict, cluster: Mapping[str, Any] | None = None, **settings: Any
-) -> Prepared:
+def prepare(root: Path, texts: Files, cluster: Mapping[str, Any] | None = None, **settings: Any) -> Prepared:
     for name, text in ({"compose.yaml": texts} if isinstance(texts, str) else texts).items():
         (root / "shop" / name).parent.mkdir(parents=True, exist_ok=True)
         (root / "shop" / name).write_text(text)
     wanted = document()
     wanted["clusters"]["blue"] |= cluster or {}
     wanted["clusters"]["blue"]["stacks"] = {"shop": {"files": "shop/compose.yaml", **settings}}
-    return prepare_stacks(
-        small_fleet(root, wanted), "blue", root, {"db": SECRET}, normalise=normalise_here, last_plans=last_plans
-    )
+    return prepare_stacks(small_fleet(root, wanted), "blue", root, {"db": SECRET}, normalise=normalise_here)
 
 
 def services(prepared: Prepared) -> dict[str, Any]:

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from metalswarm.compose.history import only_remembered
 from metalswarm.compose.normal_form import normalise_here
 from metalswarm.compose.prepare import prepare_stacks
 from metalswarm.compose.services.routes import NETWORK
 from metalswarm.errors import SettingsError
-from tests.unit.compose.projects import SEED, services
+from tests.unit.compose.projects import services
 from tests.unit.small_fleet import document, small_fleet
 
 pytestmark = pytest.mark.usefixtures("compose_bin")
@@ -32,19 +31,15 @@ services:
 CURED = f"{PROJECT}    profiles: [local]\n"
 
 
-def prepare(root, text, last_plans=dict, *, https=True):
+def prepare(root, text, *, https=True):
     (root / "shop.yml").write_text(text)
     wanted = document()
     wanted["clusters"]["blue"]["stacks"] = {"shop": {"files": "shop.yml", "compose": True}}
     wanted["clusters"]["blue"] |= {"https": {"email": "ops@shop.test"}} if https else {}
-    return prepare_stacks(small_fleet(root, wanted), "blue", root, {}, normalise=normalise_here, last_plans=last_plans)
+    return prepare_stacks(small_fleet(root, wanted), "blue", root, {}, normalise=normalise_here)
 
 
-def after(prepared):
-    return lambda: {stack: only_remembered(plan) for stack, plan in prepared.plan(SEED).items()}
-
-
-def test_one_edit_gives_the_routes_to_the_proxy_and_later_updates_keep_them(tmp_path):
+def test_one_edit_gives_the_routes_to_the_proxy(tmp_path):
     with pytest.raises(SettingsError) as refused:
         prepare(tmp_path, PROJECT)
     assert all(
@@ -62,21 +57,12 @@ def test_one_edit_gives_the_routes_to_the_proxy_and_later_updates_keep_them(tmp_
         "traefik.http.services.shop_web.loadbalancer.server.port": "8080",
     }
     assert not [note for note in first.notes if "warning" in note]
-    assert prepare(tmp_path, CURED, after(first)).digests(SEED) == first.digests(SEED)
 
 
 def test_the_labels_move_when_a_running_cluster_gets_https(tmp_path):
     before = prepare(tmp_path, PROJECT, https=False)
     assert "traefik.enable" in services(before)["web"]["labels"]
-    assert NETWORK in services(prepare(tmp_path, CURED, after(before)))["web"]["networks"]
-
-
-def test_a_service_that_release_0_5_left_unrouted_neither_restarts_nor_goes_public(tmp_path):
-    upgraded = prepare(tmp_path, CURED, lambda: {"https": {}, "shop": {"adapted": True}})
-    for prepared in (upgraded, prepare(tmp_path, CURED, after(upgraded))):
-        assert NETWORK not in services(prepared)["web"]["networks"]
-        assert "traefik.enable" in services(prepared)["web"]["labels"]
-        assert any("warning: the proxy does not see the Traefik labels of web" in note for note in prepared.notes)
+    assert NETWORK in services(prepare(tmp_path, CURED))["web"]["networks"]
 
 
 def test_one_of_several_ports_is_not_guessed(tmp_path):

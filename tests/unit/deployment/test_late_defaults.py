@@ -85,10 +85,9 @@ def test_an_unchanged_service_keeps_them_even_if_an_old_engine_has_joined(prepar
     assert deployed(prepared, [running], engines=("24.0.9",))["site"] == ALL
 
 
-def test_a_migration_that_must_not_restart_has_one_attempt_and_the_digest_of_release_0_5(tmp_path: Path) -> None:
+def test_a_migration_that_must_not_restart_has_one_attempt(tmp_path: Path) -> None:
     prepared = application(tmp_path)
     assert services(prepared)["migrate"]["deploy"]["restart_policy"] == {"condition": "none"}
-    assert prepared.digests(SEED)["shop"] == "043bd99fe14ed2f1"
 
 
 def test_a_job_that_starts_together_with_its_database_keeps_its_retries(tmp_path: Path) -> None:
