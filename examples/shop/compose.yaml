@@ -25,8 +25,6 @@ services:
 
   db:
     image: postgres:17
-    # After a network outage, Swarm starts a second container on the volume. The lock makes it wait.
-    command: flock --no-fork /var/lib/postgresql/data docker-entrypoint.sh postgres
     environment: {POSTGRES_PASSWORD: "${DB_PASSWORD}"}
     volumes: [data:/var/lib/postgresql/data]
     healthcheck: {test: "pg_isready -h 127.0.0.1 -U postgres", interval: 5s, start_period: 1m}

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from metalswarm.features.one_writer.plan import FEATURE as ONE_WRITER
 from metalswarm.features.watchdog.plan import FEATURE as WATCHDOG
 from tests.engine.project import CHECKOUT, Project
 from tests.engine.test_released import secrets_of
@@ -88,6 +89,7 @@ def test_services_become_a_stack_and_their_data_stays(stack: Project) -> None:
         "blue: service web stops, then starts again as part of stack workloads, once",
         "blue: volumes, networks, secrets and configs in use stay; Pulumi deletes only its records of them",
         f"`watchdog` is updated to revision {WATCHDOG.revision} (no service restarts): n1, n2, n3, n4, n5",
+        f"`one_writer` is updated to revision {ONE_WRITER.revision} (no service restarts): n1, n2, n3, n4, n5",
         "1 other host is not touched",
     ]
     stack.up().expect()

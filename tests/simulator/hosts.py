@@ -40,7 +40,6 @@ class Container:
     :ivar mounts: by volume. A mount follows its directory through a rename.
     :ivar single: it is the one replica of its service.
     :ivar stops_at: when it ends after its SIGTERM. It writes until then.
-    :ivar was_cut_off: its host has lost the network. Swarm starts its successor without waiting for its end.
     :ivar healthy_at: when its health check first passes; None if it has none.
     :ivar is_listed: Swarm's DNS has it.
     """
@@ -50,8 +49,8 @@ class Container:
     template: dict[str, Any]
     mounts: dict[str, Directory]
     single: bool
+    slot: int
     stops_at: float | None = None
-    was_cut_off: bool = False
     healthy_at: float | None = None
     is_listed: bool = False
 

@@ -238,7 +238,7 @@ class Ledger:
             writers = (other for other in host.containers.values() if directory in other.mounts.values())
             mounts = mounts_of({"Spec": {"TaskTemplate": container.template}})
             is_shared = any(mount.source == volume and mount.is_shared for mount in mounts)
-            if not is_shared and any(writer.single and not writer.was_cut_off for writer in writers):
+            if not is_shared and any(writer.single for writer in writers):
                 self.report("two containers write one volume", where)
             is_bound = any(f".volume.{volume} " in one for one in container.template["Placement"]["Constraints"])
             entry = self._world.swarm.service(container.service)

@@ -114,8 +114,6 @@ class Operator(EditSteps, ReplicatedSteps, SiteSteps):
     def cut(self, host: str) -> None:
         self.world.log(f"{self._host(host).name} loses its network")
         self._host(host).cut = True
-        for container in self._host(host).containers.values():
-            container.was_cut_off = True
         self._disturb()
 
     def flap(self, host: str) -> None:

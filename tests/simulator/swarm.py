@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from metalswarm.swarm.spec import OWNER_LABEL
 from tests.simulator.hosts import DATA, Container, Directory, Host
+from tests.simulator.one_writer import must_wait
 from tests.simulator.replicated import CATCH_UP_SECONDS, CLONE_SECONDS, SERVICE, VOLUME
 from tests.simulator.site import CRASHING, UNMIGRATABLE, check_change, image_in, total_of
 from tests.simulator.watchdog import retire_removed
@@ -453,6 +454,8 @@ class Swarm:
             self._set(task, state="running", done_at=self.world.clock.alarm(_JOB_SECONDS))
         elif image.endswith(CRASHING):
             self._set(task, state="failed", error="task: non-zero exit (1)")
+        elif must_wait(host, self.services[task.service]["Spec"]["Name"], task):
+            return
         elif error := self._start(task, host):
             self._set(task, state="failed", error=f"starting container failed: {error}")
         elif host.containers[task.id].healthy_at is not None:
@@ -491,7 +494,7 @@ class Swarm:
                     return f"open /var/lib/docker/volumes/{name}/_data: no such file or directory"
                 if not mount.get("ReadOnly"):
                     mounts[name] = host.volumes[name][DATA]
-        container = Container(task.id, spec["Name"], task.template, mounts, replicas_of(spec) == 1)
+        container = Container(task.id, spec["Name"], task.template, mounts, replicas_of(spec) == 1, task.slot)
         if spec["Name"] == SERVICE:
             container.healthy_at = self.world.clock.alarm(CATCH_UP_SECONDS if host.rows(VOLUME) else CLONE_SECONDS)
         self.world.start(host, container)

@@ -33,7 +33,7 @@ from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.swarm.tasks.task_errors import TaskErrors
 from metalswarm.volumes.stock.transfer import Transfer
 from metalswarm.wait import Pending, Run, wait_until
-from tests.simulator import docker, locks, volumes, watchdog
+from tests.simulator import docker, locks, one_writer, volumes, watchdog
 from tests.simulator.connections import BmcPool, Consul, Ssh, SshPool
 from tests.simulator.swarm import EPOCH, VERSION
 
@@ -68,6 +68,7 @@ for _path, _result in {
     "docker.package.renew_runtime": None,
     "docker.packet_filter.find_lost_rules": None,
     "features.backups.host.install_programs": None,
+    "features.one_writer.host.is_executable": True,
     "features.upgrade.packages.left_over": [],
     "host.failure.find_failure": None,
     "machine.console_log.showing_console": nullcontext(),
@@ -82,6 +83,8 @@ _FUNCTIONS |= {
     "compose.normal_form.normalise_here": lambda source, outputs=None: json.loads(next(iter(source.files.values()))),
     "host.lock.try_lock": locks.try_lock,
     "consul.secrets.has_agent_token": lambda api, spec, secrets: spec.host in now.world.consul,
+    "features.one_writer.host.install": one_writer.install,
+    "features.one_writer.host.uninstall": one_writer.uninstall,
     "features.watchdog.host.install": watchdog.install,
     "features.watchdog.host.read_state": watchdog.read_state,
     "features.watchdog.host.uninstall": watchdog.uninstall,

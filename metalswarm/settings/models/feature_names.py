@@ -9,6 +9,7 @@ NAMES = (
     "floating",
     "https",
     "watchdog",
+    "one_writer",
     "schedules",
     "notify",
     "network",

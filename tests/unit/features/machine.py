@@ -254,6 +254,7 @@ class Machine:
             "features.https.host.provide_lego": None,
             "features.network.host.observe_facts": SimpleNamespace(nics=()),
             "features.network.trial.refuse_removal": None,
+            "features.one_writer.host.is_executable": True,
             "features.private_network.host.ensure_active": None,
             "features.private_network.host.find_unreached": None,
             "features.private_network.host.remove_unit": None,

@@ -124,8 +124,8 @@ CASES = {
     ),
 }
 
-# These have no value to edit; see test_watchdog.py and test_timer_settings.py.
-CONFIGURABLE = [feature for feature in FEATURES if feature.name not in ("watchdog", "schedules")]
+# These have no value to edit; see test_watchdog.py, test_one_writer.py and test_timer_settings.py.
+CONFIGURABLE = [feature for feature in FEATURES if feature.name not in ("watchdog", "one_writer", "schedules")]
 pytestmark = pytest.mark.parametrize("feature", CONFIGURABLE, ids=lambda feature: feature.name)
 
 
@@ -188,7 +188,7 @@ def test_a_removal_leaves_nothing_or_changes_nothing(stack, machine, feature, ca
     wanted = without if feature.removable else machine.snapshot()
     stack.up({}, foreseen=not case.at_creation) if how == "edit" else stack.destroy()
     if how == "destroy":
-        wanted = {path: content for path, content in wanted.items() if "watchdog" not in path}
+        wanted = {path: content for path, content in wanted.items() if "watchdog" not in path and "runc" not in path}
     assert machine.snapshot() == wanted
 
 
