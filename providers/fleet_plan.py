@@ -30,6 +30,7 @@ from metalswarm.cluster.fleet_plan import (
     is_same_plan,
     judge_clusters,
     refusal_text,
+    unsupported_consul,
     with_cluster,
     with_earlier_installs,
     with_registered_services,
@@ -85,7 +86,8 @@ class FleetPlanProvider(HostResource):
         fleets = (old.fleet, new.fleet)
         refused = [
             CheckFailure("", reason)
-            for reason in (*held_leavers(*fleets), *exchanged_voters(*fleets), *cut_off(*fleets))
+            for guard in (held_leavers, exchanged_voters, cut_off, unsupported_consul)
+            for reason in guard(*fleets)
         ]
         for cluster, judged in judgements.items():
             name, override = new.fleet.clusters[cluster].name, new.fleet.clusters[cluster].override

@@ -22,7 +22,6 @@ from metalswarm.project.ci_files import ci_files, repository_steps
 from metalswarm.project.encrypted_settings import decrypt_settings
 from metalswarm.project.new_project import PROGRAM_SECRETS, missing_parts, program_edits
 from metalswarm.project.pulumi_cli import find_project, project_name, pulumi_path
-from metalswarm.settings.checking.checks import CONSUL
 from metalswarm.settings.load import fleet_of, load_fleet, load_stack_file
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.reading.inventory import read_inventory
@@ -287,7 +286,7 @@ def _create_without_hosts(request: _Request) -> None:
         raise _needs_hosts()
     if request.setup or not request.has_project:
         stack_file = request.stack_file
-        texts[stack_file] = settings_text("stack", {"consul": dict(CONSUL)}, stack_file, request.heading)
+        texts[stack_file] = settings_text("stack", {}, stack_file, request.heading)
         if not request.setup:
             commands += _stack_commands(request, PROGRAM_SECRETS)
     _write_project(request, texts, commands, empty_program=not request.has_project)
@@ -373,7 +372,7 @@ def _has_settings(stack_file: Path) -> bool:
     problems = Problems()
     content = read_yaml(stack_file, stack_file.name, problems) if path_exists(stack_file) else None
     problems.raise_if_any()
-    return bool(fleet_of((content or {}).get("config")))
+    return fleet_of((content or {}).get("config")) is not None
 
 
 def _load(stack_file: Path) -> tuple[list[str], Fleet | None]:

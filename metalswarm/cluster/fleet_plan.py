@@ -11,6 +11,7 @@ from typing import Any
 from metalswarm.cluster.quorum import Judgement, Membership, Refusal, judge, membership
 from metalswarm.settings.checking.networks import network_conflicts
 from metalswarm.settings.codec import encode, pack, unpack
+from metalswarm.settings.sections.consul_release import unsupported_change
 from metalswarm.settings.spec import (
     ClusterSpec,
     Deadlines,
@@ -37,6 +38,7 @@ __all__ = [
     "last_resource",
     "refusal_text",
     "resources_above",
+    "unsupported_consul",
     "was_in_service",
     "with_cluster",
     "with_earlier_installs",
@@ -191,6 +193,13 @@ def cut_off(old: Fleet, new: Fleet) -> Iterator[str]:
     for conflict in (each for each in network_conflicts(new) if each.certain):
         if set(conflict.hosts) - running if conflict.hosts else conflict.cluster not in old.clusters:
             yield conflict.text
+
+
+def unsupported_consul(old: Fleet, new: Fleet) -> Iterator[str]:
+    """Refuse a change of Consul's release that the running clusters cannot take."""
+    stay = old.clusters.keys() & new.clusters.keys()
+    if stay and old.consul and new.consul and (refusal := unsupported_change(old.consul, new.consul)):
+        yield refusal
 
 
 def exchanged_voters(old: Fleet, new: Fleet) -> Iterator[str]:

@@ -9,13 +9,15 @@ from metalswarm.errors import HostError
 from metalswarm.host.artifact import fetch_artifact
 from metalswarm.host.download import CannotRun
 from metalswarm.settings.sections.artifact import Artifact, arm64_url
+from metalswarm.settings.sections.consul_release import BUILT_IN
 from metalswarm.ssh.session import Ssh
 
 __all__ = ["choose_artifact", "install_binary"]
 
 _ARM64 = "aarch64"
-# Digests of the vendor's archives for amd64 and arm64: 1.22.7, which `metalswarm init` names.
+# Digests of the vendor's archives for amd64 and arm64, for settings that name only the first. The second is 1.22.7.
 _ARM64_DIGESTS = {
+    BUILT_IN.sha256: BUILT_IN.sha256_arm64,
     "fe25cecd8dd3552a8e5b0941cde1d79bb6004eac384aa45679dd1398f947201d": (
         "db54c5fb7c5ceaef97a38ca45dcc0f649ff592a48c73ab320e2d535c78e136cc"
     ),

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -10,6 +9,7 @@ from enum import StrEnum
 from metalswarm.cluster.quorum import majority, may_remove
 from metalswarm.cluster.verdict import Refuse, Wait
 from metalswarm.settings.secrets.seeds import describe_number, rotation_number, split_number
+from metalswarm.settings.sections.consul_release import version_numbers
 
 __all__ = [
     "Birth",
@@ -190,15 +190,11 @@ def servers_behind(version: str, servers: Mapping[str, str]) -> tuple[str, ...]:
 
     :param servers: version by name, as the agents report it ("1.15.4", "1.16.0-dev").
     """
-    wanted = _numbers(version)
+    wanted = version_numbers(version)
     if wanted is None:
         return ()
-    return tuple(sorted(name for name, text in servers.items() if (found := _numbers(text)) and found < wanted))
-
-
-def _numbers(version: str) -> tuple[int, ...] | None:
-    found = re.match(r"v?(\d+)\.(\d+)\.(\d+)", version)
-    return tuple(map(int, found.groups())) if found else None
+    numbers = {name: version_numbers(text) for name, text in servers.items()}
+    return tuple(sorted(name for name, found in numbers.items() if found and found < wanted))
 
 
 def candidates(wanted: int, *known: int) -> tuple[int, ...]:

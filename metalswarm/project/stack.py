@@ -236,7 +236,7 @@ def _fleet(stack: Stack, config: Mapping[str, str]) -> tuple[Fleet, Credentials]
     try:
         return load_fleet(document, root=stack.folder, owner=stack.owner), credentials
     except SettingsError as error:
-        if in_program and document:
+        if in_program and document is not None:
             error.next_step = "if the program defines the hosts, run `pulumi up` first: commands use its last update"
         raise
 

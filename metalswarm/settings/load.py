@@ -30,6 +30,7 @@ from metalswarm.settings.reading.inventory import Inventory, read_inventory
 from metalswarm.settings.reading.parse import Intent, check_text, read_intent, with_includes
 from metalswarm.settings.reading.yaml_files import StackLoader, read_yaml
 from metalswarm.settings.secrets.seeds import with_seed
+from metalswarm.settings.sections.consul_release import BUILT_IN
 from metalswarm.settings.sections.renamed import Renamed
 from metalswarm.settings.spec import (
     Artifact,
@@ -93,7 +94,7 @@ def resolve(intent: Intent, inventory: Inventory, owner: str) -> Fleet:
         deadlines=_checked(intent.deadlines),
         ready=resolve_ready(ready),
         docker=_checked(intent.docker),
-        consul=intent.consul,
+        consul=intent.consul or (BUILT_IN if clusters else None),
         unmanaged={
             name: dataclasses.replace(facts, **_stack_settings(facts, _intent(name, intent)))
             for name, facts in inventory.facts.items()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import shutil
 import subprocess
 import sys
@@ -11,7 +10,6 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm.settings.checking.checks import CONSUL
 from tests.engine.project import CHECKOUT, Project
 from tests.engine.test_docker_provider import Manager
 from tests.engine.test_docker_provider import manager as manager  # the fixture
@@ -53,11 +51,10 @@ def test_a_copy_with_servers_has_a_preview_after_init(tmp_path: Path, pulumi_bin
     assert [line for line in lines if line not in shown] == [], shown
 
 
-def test_the_program_of_the_readme_needs_only_consul(tmp_path: Path, pulumi_bin: Path) -> None:
+def test_the_program_of_the_readme_needs_no_setting(tmp_path: Path, pulumi_bin: Path) -> None:
     blocks = Document(CHECKOUT / "README.md", (CHECKOUT / "README.md").read_text(encoding="utf-8")).blocks
     (program,) = [block.text for block in blocks if block.language == "python"]
     project = Project(tmp_path, pulumi_bin).create(program)
-    project.config({"metalswarm:fleet": json.dumps({"consul": CONSUL})})
     assert "blue: n4, n5 join as worker" in project.preview().expect().output
 
 

@@ -16,7 +16,6 @@ import pytest
 
 from lab.api import Lab
 from lab.mirror import CONSUL_VERSION
-from metalswarm.settings.checking.checks import CONSUL
 from tests.lab.fleets import reinstall_all
 from tests.lab.labs import small_lab, ssh
 from tests.lab.terminal import Terminal
@@ -79,12 +78,14 @@ def environment(home: Path, pulumi: Path) -> dict[str, str]:
 
 
 def take_consul_from(lab: Lab, settings: Path) -> None:
-    """Replace the address of Consul, because the hosts have no internet."""
+    """Name the lab's Consul, because the hosts have no internet."""
     url = f"{lab.spec.mirror_url}/consul/{CONSUL_VERSION}/consul"
     file = lab.spec.directory / "mirror" / "www" / url.removeprefix(f"{lab.spec.mirror_url}/")
     digest = file.with_name("consul.sha256").read_text().split()[0]
-    text = settings.read_text().replace(CONSUL["url"], url).replace(CONSUL["sha256"], digest)
-    settings.write_text(text.replace(CONSUL["version"], CONSUL_VERSION))
+    key = "  metalswarm:fleet:\n"
+    consul = f"    consul: {{version: {CONSUL_VERSION}, url: '{url}', sha256: '{digest}'}}\n"
+    assert key in settings.read_text()
+    settings.write_text(settings.read_text().replace(key, key + consul))
 
 
 def logins(lab: Lab) -> list[int]:

@@ -90,7 +90,6 @@ def consul_part(
     installed = [(host.node.name, host.consul) for host in state.hosts if host.consul is not None]
     if installed:
         return _own_consul(installed, url, fill_in)
-    fill_in.append("consul: add version, url and sha256; Metalswarm installs an agent on every host")
     if foreign := [host.node.name for host in state.hosts if host.foreign_consul]:
         fill_in.append(f"Consul on {', '.join(foreign)}: stop and remove that agent before `pulumi up`")
     return {}, {"datacenter": cluster}

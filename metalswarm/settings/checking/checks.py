@@ -31,7 +31,6 @@ from metalswarm.settings.spec import (
 from metalswarm.settings.values.keys import is_given
 
 __all__ = [
-    "CONSUL",
     "chassis_settings",
     "check",
     "check_availability",
@@ -40,14 +39,6 @@ __all__ = [
     "purpose_of",
     "restores_on",
 ]
-
-
-CONSUL = {
-    "version": "1.22.7",
-    "url": "https://releases.hashicorp.com/consul/1.22.7/consul_1.22.7_linux_amd64.zip",
-    "sha256": "fe25cecd8dd3552a8e5b0941cde1d79bb6004eac384aa45679dd1398f947201d",
-}
-"""The vendor's release archive, with its line in consul_1.22.7_SHA256SUMS."""
 
 
 def check_kept(name: str, pool: PoolModel, purpose: Purpose | None, intent: Intent, problems: Problems) -> None:
@@ -149,13 +140,6 @@ def check(intent: Intent, inventory: Inventory, problems: Problems) -> None:
             if ids.setdefault(cluster.id or name, name) != name:
                 path: Path = ("clusters", name, *(["id"] if cluster.id else []))
                 problems.add(path, f"has the id of cluster {ids[cluster.id or name]}", "one id for each cluster")
-    if intent.clusters and not intent.consul_given:
-        problems.add(
-            "consul",
-            "is missing, and a cluster needs it",
-            "version, url and sha256 of the Consul binary",
-            edit=f"set `consul: {{{', '.join(f'{key}: {value}' for key, value in CONSUL.items())}}}`",
-        )
 
 
 def purpose_of(pool: PoolModel) -> Purpose | None:

@@ -321,7 +321,7 @@ class FleetModel(StackFeatures):
     :ivar deadlines: timeouts.
     :ivar ready: requirements for every host.
     :ivar docker: Docker Engine.
-    :ivar consul: the Consul release that hosts download; a cluster requires it.
+    :ivar consul: the Consul release that hosts download; default: the built-in release.
     :ivar boot: the boot service, which installs operating systems, or a list with one for each network; default: your
         own boot server installs them.
     :ivar systems: more systems for `boot`.

@@ -114,7 +114,6 @@ def _sound_part[M: BaseModel](model: type[M], raw: Any) -> M | None:
 class Intent:
     """The parts of the document; an invalid part is None.
 
-    :ivar consul_given: the section exists, valid or not.
     :ivar boot: by path.
     """
 
@@ -124,7 +123,6 @@ class Intent:
     ready: ReadyModel | None
     docker: DockerSpec | None
     consul: Artifact | None
-    consul_given: bool
     boot: dict[Path, BootModel | None]
     systems: dict[str, SystemModel | None]
     hooks: dict[str, HookModel | None]
@@ -199,7 +197,6 @@ def read_intent(document: Mapping[str, Any], problems: Problems) -> Intent:
         ready=read_section(ReadyModel, document, ("ready",), problems),
         docker=read_section(DockerSpec, document, ("docker",), problems),
         consul=problems.read(Download, consul, ("consul",)) if consul is not None else None,
-        consul_given=consul is not None,
         boot=_read_boot(document.get("boot"), problems),
         systems=read_entries(SystemModel, document, "systems", problems, named=False),
         hooks=read_entries(HookModel, document, "hooks", problems),

@@ -7,7 +7,6 @@ from collections.abc import Collection, Mapping, Sequence
 from enum import IntEnum
 from typing import Any
 
-from metalswarm.settings.checking.checks import CONSUL
 from metalswarm.settings.checking.exposure import is_public, open_ssh_firewall
 from metalswarm.settings.checking.networks import free_address_pool, parse_address
 from metalswarm.settings.spec import HostFacts
@@ -76,7 +75,6 @@ def first_fleet(
     return {
         "inventory": list(inventory),
         "docker": docker,
-        "consul": dict(CONSUL),
         "clusters": {cluster: entry},
         "pools": pools,
     }

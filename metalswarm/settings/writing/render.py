@@ -70,7 +70,7 @@ def settings_text(
     """
     head = [f"# {line}" for line in remarks]
     if kind == "stack":
-        head += ["config:", f"  {FLEET_KEY}:"]
+        head += ["config:", f"  {FLEET_KEY}:{'' if data else ' {}'}"]
     body = _block(data, " " * 4 if kind == "stack" else "", notes or {})
     return schema_comment(kind, file) + "\n".join([*head, *body]) + "\n"
 

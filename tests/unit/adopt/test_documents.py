@@ -113,11 +113,7 @@ def test_case(name: str, tmp_path: Path) -> None:
         assert "B5A79AAD" not in text, "what may be a login stays on the hosts"
     (tmp_path / "inventory").mkdir()
     (tmp_path / found.inventory_file).write_text(files["inventory.yaml"])
-    filled_in = f"    consul: {{version: 1.15.4, url: https://mirror.example.net/consul, sha256: {'ab' * 32}}}\n"
-    text = files["stack.yaml"]
-    if "\n    consul:" not in text:
-        text = text.replace("    clusters:\n", f"{filled_in}    clusters:\n")
-    (tmp_path / "Pulumi.prod.yaml").write_text(text)
+    (tmp_path / "Pulumi.prod.yaml").write_text(files["stack.yaml"])
     fleet = load_stack_file(tmp_path / "Pulumi.prod.yaml", root=tmp_path, owner=OWNER)
     assert {host.generation for host in fleet.hosts.values()} == {0}
     keep = EngineRule.KEEP if name == "by-hand" else EngineRule.MANAGED

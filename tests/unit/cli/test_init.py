@@ -95,7 +95,7 @@ def test_a_host_can_have_its_own_user_and_its_bmc_any_protocol(project: Path) ->
 def test_an_empty_folder_without_hosts_is_for_a_program(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     assert "  pulumi stack init prod\n" in CliRunner().invoke(app, [], catch_exceptions=False).output
-    assert list(yaml.safe_load(Path("Pulumi.prod.yaml").read_text())["config"]["metalswarm:fleet"]) == ["consul"]
+    assert yaml.safe_load(Path("Pulumi.prod.yaml").read_text())["config"]["metalswarm:fleet"] == {}
     assert "metalswarm.run()" not in Path("__main__.py").read_text()
 
 

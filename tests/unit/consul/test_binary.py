@@ -11,9 +11,8 @@ import pytest
 from metalswarm.consul import binary
 from metalswarm.consul.binary import choose_artifact, install_binary
 from metalswarm.errors import HostError, SettingsError
-from metalswarm.settings.checking.checks import CONSUL
-from metalswarm.settings.codec import encode
 from metalswarm.settings.sections.artifact import Artifact
+from metalswarm.settings.sections.consul_release import BUILT_IN
 from metalswarm.ssh.process import Completed
 from metalswarm.ssh.session import Ssh
 from tests.unit.host.releases import zip_of
@@ -27,13 +26,21 @@ RUNS = b'#!/bin/sh\n[ "$1" = version ]\n'
 FOREIGN = b"\x7fELF\2\1\1" + bytes(9) + b"\2\0\xff\x7f" + bytes(200)
 
 
-def test_the_settings_of_init_serve_both_architectures_and_keep_their_inputs() -> None:
-    artifact = Artifact(**CONSUL)
-    assert encode(artifact) == CONSUL
+@pytest.mark.parametrize(
+    ("amd64", "arm64"),
+    [
+        (BUILT_IN.sha256, "eb34b81592e25eadb3fbc553afb2036004dcd316d99a1a8e40a177fde4e0e537"),
+        (
+            "fe25cecd8dd3552a8e5b0941cde1d79bb6004eac384aa45679dd1398f947201d",
+            "db54c5fb7c5ceaef97a38ca45dcc0f649ff592a48c73ab320e2d535c78e136cc",
+        ),
+    ],
+)
+def test_a_mirror_of_a_known_release_serves_both_architectures(amd64: str, arm64: str) -> None:
+    artifact = Artifact("1", "https://amd64.example.net/consul_linux_amd64.zip", amd64)
     assert choose_artifact(artifact, "x86_64") == artifact
-    arm64 = choose_artifact(replace(artifact, url="https://amd64.example.net/consul_linux_amd64.zip"), "aarch64")
-    assert arm64.url == "https://amd64.example.net/consul_linux_arm64.zip"
-    assert arm64.sha256 == "db54c5fb7c5ceaef97a38ca45dcc0f649ff592a48c73ab320e2d535c78e136cc"
+    chosen = choose_artifact(artifact, "aarch64")
+    assert (chosen.url, chosen.sha256) == ("https://amd64.example.net/consul_linux_arm64.zip", arm64)
 
 
 def test_a_digest_for_arm64_needs_a_url_that_names_amd64(tmp_path: Path) -> None:

@@ -7,7 +7,6 @@ from pathlib import Path
 
 import yaml
 
-from metalswarm.settings.checking.checks import CONSUL
 from metalswarm.settings.load import FLEET_KEY
 from metalswarm.settings.reading.parse import merge
 from metalswarm.settings.validate import validate_files
@@ -21,7 +20,7 @@ def write_block(folder: Path, block: str) -> Path:
     is_edit, name = re.match(r"# (in )?(\S+)\n", block).groups()
     file = folder / name
     if not name.startswith("Pulumi."):
-        file.write_text(block.replace("https://...", CONSUL["url"]).replace('"..."', f'"{CONSUL["sha256"]}"'))
+        file.write_text(block)
         return file
     content, given = yaml.safe_load(file.read_text()) if file.exists() else {"config": {}}, yaml.safe_load(block)
     config = content["config"]

@@ -10,11 +10,9 @@ import pytest
 import yaml
 
 from metalswarm.errors import SettingsError
-from metalswarm.settings.checking.checks import CONSUL
 from metalswarm.settings.load import load_fleet
 from tests.unit.small_fleet import OWNER, document, write_inventory
 
-_CONSUL = f"{{{', '.join(f'{key}: {value}' for key, value in CONSUL.items())}}}"
 EDIT = re.compile(r"(set|remove|rename) `([^`]+)`(?: to `([^`]+)`)? in (the stack file|inventory\.yaml)")
 
 
@@ -49,7 +47,6 @@ def edit(place: Any, verb: str, setting: str, name: str) -> None:
         ("docker.daemon.hosts", [], "remove `docker.daemon.hosts` in the stack file"),
         ("pools.engines.on_stuck", "wait", "remove `pools.engines.on_stuck` in the stack file"),
         ("pools.core.generation", "1", "set `pools.core.generation: 1` in the stack file"),
-        ("consul", None, f"set `consul: {_CONSUL}` in the stack file"),
         ("clusters.blue.managers[0]", "n11", "set `clusters.blue.managers[0]: n1` in the stack file"),
     ],
 )

@@ -4,13 +4,11 @@ import re
 from pathlib import Path
 
 import pytest
-import yaml
 from typer.testing import CliRunner
 
 from metalswarm.cli.schema import app as schema_app
 from metalswarm.cli.validate import app as validate_app
 from metalswarm.errors import SettingsError
-from metalswarm.settings.checking.checks import CONSUL
 from metalswarm.settings.load import load_fleet, load_stack_file, warn_of_ignored
 from metalswarm.settings.models.stack_model import ReadyModel, resolve_ready
 from metalswarm.settings.secrets.credentials import secret_names, setup_commands
@@ -65,10 +63,6 @@ def test_environments_share_no_server_and_every_schema_that_a_file_names_exists(
     for file in files:
         first = file.read_text().splitlines()[0]
         assert (file.parent / first.removeprefix("# yaml-language-server: $schema=")).is_file(), file
-
-
-def test_init_and_the_examples_name_the_same_consul() -> None:
-    assert yaml.safe_load((EXAMPLES / "defaults.yaml").read_text())["consul"] == CONSUL
 
 
 def test_one_list_of_defaults(lab: Fleet) -> None:

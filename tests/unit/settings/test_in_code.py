@@ -81,6 +81,6 @@ def test_settings_with_hosts_leave_the_program_none_to_give(tmp_path, stack, giv
 
 def test_what_concerns_all_swarms_is_corrected_in_the_stack_file(tmp_path) -> None:
     """The arguments of a swarm do not have it."""
-    with pytest.raises(SettingsError, match="consul: is missing") as refused:
-        load_fleet(in_code({}, None), root=tmp_path, owner=OWNER)
+    with pytest.raises(SettingsError, match="dockr: unknown key") as refused:
+        load_fleet(in_code({"dockr": {}}, None), root=tmp_path, owner=OWNER)
     assert refused.value.next_step.endswith("in `metalswarm:fleet` of the stack file")

@@ -2,7 +2,6 @@
 # Written by `metalswarm adopt` from a running swarm that was created by hand.
 # To do: hosts.n5: correct its SSH access and BMC, then remove hold
 # To do: bmc of n1, n2, n3, n4, n5: replace `none`, so that Metalswarm can switch power and reinstall
-# To do: consul: add version, url and sha256; Metalswarm installs an agent on every host
 config:
   metalswarm:fleet:
     inventory: [inventory/main.yaml]
