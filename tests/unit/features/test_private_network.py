@@ -21,7 +21,6 @@ from metalswarm.features.private_network import peers, reach
 from metalswarm.features.private_network.files import SCRIPT, Survey
 from metalswarm.features.private_network.plan import FEATURE, objections
 from metalswarm.features.private_network.status import MeshStatus
-from metalswarm.settings.checking.checks import CONSUL
 from metalswarm.settings.load import load_fleet
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.writing.initial import first_fleet
@@ -39,7 +38,6 @@ def load(tmp_path):
         (tmp_path / "hosts.yaml").write_text(yaml.safe_dump({"hosts": inventory}))
         document = {
             "inventory": ["hosts.yaml"],
-            "consul": CONSUL,
             "clusters": {"blue": {"managers": [min(hosts)], "private_network": True, **cluster}},
             "pools": {"core": {"cluster": "blue", "hosts": list(hosts)}},
             **dict(top),
