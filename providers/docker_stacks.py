@@ -17,7 +17,7 @@ from metalswarm.cluster.diff import plain
 from metalswarm.compose.builds.withholding import lost_build_files
 from metalswarm.compose.consul import untrusted_rotations
 from metalswarm.compose.previews.handovers import describe_handovers
-from metalswarm.compose.previews.unasked import lost_dotenvs
+from metalswarm.compose.previews.unasked import lost_dotenvs, unasked_changes
 from metalswarm.deployment.record import Record, plans_in, services_in, stack_of, with_consul_in
 from metalswarm.deployment.stopped import describe_retry, describe_stopped, retried_in
 from metalswarm.errors import MetalError, PlanRefused
@@ -51,6 +51,7 @@ class DockerStacksProvider(HostResource):
         last, now = plans_in(olds), plans_in(news)
         refusals = (
             *lost_dotenvs(last, now),
+            *unasked_changes(last, now),
             *lost_build_files(last, now),
             *untrusted_rotations(str(news["cluster"]), last, now),
         )

@@ -11,6 +11,7 @@ from pathlib import Path
 from tools.actionlint import actionlint
 from tools.arguments import write_arguments
 from tools.cache import ROOT, ToolError, say
+from tools.compose import compose
 from tools.consul import consul
 from tools.docker import build_docker_plugin, docker_plugin
 from tools.environment import python_environment
@@ -62,7 +63,7 @@ def demo(*options: str) -> None:
     require()
     # In the demo's folder, so that `make demo-down` removes them.
     logs = ROOT / ".metalswarm" / ("demo-metal" if "--metal" in options else "demo") / "logs"
-    if code := run_jobs(preparation(emulated="--metal" in options), logs):
+    if code := run_jobs(preparation(for_demo=True, emulated="--metal" in options), logs):
         sys.exit(code)
     metalswarm = ROOT / ".venv" / "bin" / "metalswarm"
     path = f"{pulumi().parent}:{os.environ['PATH']}"
@@ -80,6 +81,7 @@ COMMANDS: Mapping[str, Callable[[], Path | None]] = {
     "dockerd": dockerd,
     "uutils": uutils,
     "kernel": kernel,
+    "compose": compose,
     "consul": consul,
     "previous-consul": consul,  # its name in release 0.2
     "stackengine": stackengine,

@@ -1,5 +1,5 @@
 # PostgreSQL with a copy on each of three hosts. Include this file, and connect to db:5432.
-# Its Docker stack needs `compose: true`, `build: true`, `consul: [postgres]` and the secret DB_PASSWORD.
+# Its Docker stack needs `build: true`, `consul: [postgres]` and the secret DB_PASSWORD.
 x-database: &database
   build: .
   environment: &environment

@@ -16,7 +16,7 @@ __all__ = ["MOVED", "MOVED_PACKAGES", "accept_moved_modules", "redirect_package"
 GROUPED = {
     "compose.checking": "checks conversion_checks definition_checks following_checks label_checks overlay_size",
     "compose.generated": "own_certificates portainer proxy workloads",
-    "compose.previews": "changes differences notes plan",
+    "compose.previews": "changes notes plan",
     "compose.projects": "build_recipe built_images input_files program project",
     "compose.services": "routes safe_updates schedules stages volumes",
     "compose.syntax": "constraints document names newer_forms objects variables",

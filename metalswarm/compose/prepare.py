@@ -8,9 +8,10 @@ from pathlib import Path
 from typing import Any
 
 from metalswarm.compose.checking.checks import check_stacks
+from metalswarm.compose.checking.conversion_checks import has_valid_cpus
 from metalswarm.compose.consul import CONSUL, check_access, with_consul, without_access
+from metalswarm.compose.meaning import ReadAs
 from metalswarm.compose.output_cache import OutputCache
-from metalswarm.compose.previews.differences import find_differences
 from metalswarm.compose.previews.notes import find_notes
 from metalswarm.compose.previews.plan import plan_stack
 from metalswarm.compose.previews.sites import plan_sites
@@ -21,6 +22,8 @@ from metalswarm.compose.services.safe_updates import warn_of_unguarded, with_saf
 from metalswarm.compose.services.schedules import with_idle_jobs
 from metalswarm.compose.source import Source
 from metalswarm.compose.stacks import read_sources
+from metalswarm.compose.syntax.document import entries
+from metalswarm.compose.translating.adaptation import adapt_normal_form
 from metalswarm.errors import SettingsError
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import Fleet
@@ -87,15 +90,8 @@ def prepare_stacks(
     :param outputs: earlier results of Docker Compose.
     :raises SettingsError: with every problem found.
     """
-    sources = read_sources(fleet, cluster, root, values, outputs)
     problems = Problems()
-    normal: dict[str, Mapping[str, Any]] = {}
-    for source in sources if normalise else ():
-        assert normalise is not None
-        try:
-            normal[source.name] = normalise(source)
-        except SettingsError as error:
-            problems.lines += error.problems
+    sources, normal = _normal_forms(read_sources(fleet, cluster, root, values, outputs), normalise, problems)
     normal = with_routes(sources, normal)
     unplaced = check_stacks(fleet, cluster, sources, normal, problems)
     for source in sources:
@@ -107,8 +103,7 @@ def prepare_stacks(
     normal = {name: with_idle_jobs(document) for name, document in normal.items()}
     notes = []
     for source in sources:
-        found = [*source.notes, *(find_notes(source, normal[source.name]) if source.name in normal else ())]
-        notes += [*find_differences(source, normal.get(source.name) or {}), *found]
+        notes += [*source.notes, *(find_notes(source, normal[source.name]) if source.name in normal else ())]
         notes += without_access(source.name, source.consul, normal.get(source.name) or {})
     normal |= {
         one.name: with_consul(one.name, one.consul, normal[one.name]) for one in sources if one.consul and normal
@@ -135,7 +130,28 @@ def _guarded(prepared: Prepared, cluster: str) -> Prepared:
     return replace(prepared, normal=normal, unguarded=tuple(warnings), late_defaults=late_defaults)
 
 
+def _normal_forms(
+    sources: Sequence[Source], normalise: Callable[[Source], Mapping[str, Any]] | None, problems: Problems
+) -> tuple[tuple[Source, ...], dict[str, Mapping[str, Any]]]:
+    """Return the sources and the normal forms, adapted where no translation has done that."""
+    adapted = {source.name: source for source in sources}
+    normal: dict[str, Mapping[str, Any]] = {}
+    for source in sources if normalise else ():
+        assert normalise is not None
+        try:
+            normal[source.name] = normalise(source)
+        except SettingsError as error:
+            problems.lines += error.problems
+            continue
+        # The placement needs these numbers. A later check refuses other values.
+        if source.read_as is ReadAs.SAME and all(
+            has_valid_cpus(one) for _, one in entries(normal[source.name], "services")
+        ):
+            adapted[source.name], normal[source.name] = adapt_normal_form(source, normal[source.name])
+    return tuple(adapted.values()), normal
+
+
 def _masked(note: str, sources: Sequence[Source]) -> str:
     """Return a note without the values from `.env` of its stack, because the state keeps it."""
     stack, _, text = note.partition(": ")
-    return next((f"{stack}: {one.masked(text)}" for one in sources if one.name == stack and one.written), note)
+    return next((f"{stack}: {one.masked(text)}" for one in sources if one.name == stack and one.read_as), note)

@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 from metalswarm.compose.builds.spec import Build
 from metalswarm.compose.consul import ConsulAccess
 from metalswarm.compose.digest import digest_with
+from metalswarm.compose.meaning import Implied, ReadAs
 from metalswarm.compose.syntax.document import Map, Text, check_aliases, entries, read_document, replace, write_document
 from metalswarm.compose.syntax.newer_forms import awaited_services, find_refused, older_forms
 from metalswarm.compose.syntax.variables import escape, find_faults, substitute
@@ -26,7 +27,15 @@ from metalswarm.settings.problems import Problems
 from metalswarm.settings.reading.yaml_files import decode
 from metalswarm.settings.spec import DockerStackSpec
 
-__all__ = ["Fault", "Source", "below", "read_file", "read_source", "secret_values", "variables_in"]
+__all__ = [
+    "Fault",
+    "Source",
+    "StackFiles",
+    "below",
+    "read_file",
+    "secret_values",
+    "variables_in",
+]
 
 _LARGEST_FILE = 16 * 2**20
 
@@ -51,16 +60,17 @@ class Source:
     :ivar secrets: values of external secrets that come from the stack's configuration, by their name in the files.
     :ivar place: path of the settings that the only file was made from; empty for files of the user.
     :ivar mtu: of its overlay networks; 0 for Docker's default.
-    :ivar written: with `compose: true`, text of the user's files by path. `files` then has their translation.
+    :ivar read_as: None with `compose: false`, and for a stack that Metalswarm has written.
+    :ivar adaptable: with `ReadAs.SAME`, the keys in the files whose normal form may be adapted.
+    :ivar written: if Docker Compose has read them, the user's files by path. `files` then has their translation.
     :ivar hidden: values from `.env`, with the names of their variables, as in `A|B`. They are treated as secrets.
     :ivar unshown: the same for the `env_file` of services. They only reach `environment`, which no plan shows.
-    :ivar notes, faults: of the translation.
-    :ivar dotenv: variables in a `.env` that is not read; None if `compose` is set, or the files are not the user's.
+    :ivar notes, faults, implied: of the translation.
     :ivar awaited: services whose end another one waits for, which `files` no longer tell.
-    :ivar depends: with `compose: true`, the names in `depends_on` of each service, which the translation drops.
+    :ivar depends: the names in `depends_on` of each service, which the translation drops.
     :ivar safe_updates: that key of its cluster.
     :ivar is_proxied: its cluster has `https`, and its files may have labels for the proxy.
-    :ivar used_dotenv, missing_dotenv: with `compose: true`, path of a `.env` that has values, or that does not exist.
+    :ivar used_dotenv, missing_dotenv: path of a `.env` that has values, or that does not exist.
     :ivar renamed: the name in `written` of each service that has another one in `files`.
     :ivar unread: note about a file that Compose would read, and that may explain a refusal.
     :ivar builds, builder: with `build: true`, the builds of its images, and that key of the stack.
@@ -80,7 +90,9 @@ class Source:
     unshown: Mapping[str, str] = field(default_factory=dict, repr=False)
     notes: tuple[str, ...] = field(default=(), repr=False)
     faults: tuple[Fault, ...] = field(default=(), repr=False)
-    dotenv: frozenset[str] | None = None
+    implied: tuple[Implied, ...] = field(default=(), repr=False)
+    read_as: ReadAs | None = None
+    adaptable: tuple[str, ...] = ()
     awaited: frozenset[str] = frozenset()
     depends: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     safe_updates: bool | None = False
@@ -103,6 +115,7 @@ class Source:
             "secrets": dict(self.secrets),
             **({"mtu": self.mtu} if self.mtu else {}),
             **({"safe_updates": True} if self.safe_updates else {}),
+            **({"adapted": True} if self.adaptable else {}),
             **({"https": True} if self.is_proxied else {}),
             **({"consul": [self.consul.services, self.consul.variables(self.name)]} if self.consul else {}),
         }
@@ -131,46 +144,6 @@ def below(path: str) -> str:
     return f"{_ABSOLUTE}{path}" if path.startswith("/") else path
 
 
-def read_source(
-    name: str, spec: DockerStackSpec, root: Path, values: Mapping[str, str], problems: Problems, place: Place = ()
-) -> Source | None:
-    """Read the files of a Docker stack. Return None after adding a problem.
-
-    :param root: the project's folder.
-    :param values: secrets by profile.
-    :param place: path of the stack in the settings.
-    """
-    before = len(problems.lines)
-    given = secret_values(spec, values, problems, place)
-    for key in ("one_host", "build", "builder"):
-        if getattr(spec, key):
-            problems.add((*place, key), "needs the translation of the files", "together with `compose: true`")
-    reader = _Reader(root, spec, {**spec.environment, **given}, problems)
-    for number, path in enumerate(spec.files):
-        try:
-            reader.read(os.path.normpath(path))
-        except OSError as error:
-            allowed = "a path relative to the project's directory"
-            problems.add((*place, "files", number), f"cannot be read ({error.strerror})", allowed, value=path)
-        except SettingsError as error:
-            problems.lines += [f"{path}: {problem}" for problem in error.problems]
-    if len(problems.lines) > before:
-        return None
-    for key in given:
-        if what := reader.unused(key):
-            allowed = "the name of a variable, or of a secret with `external: true`"
-            problems.add((*place, "secrets", key), what, allowed)
-            return None
-    environment = {**spec.environment, **{key: value for key, value in given.items() if reader.is_variable(key)}}
-    for key, value in environment.items():
-        if len(f"{key}={value}".encode()) >= _LONGEST_VARIABLE:
-            problems.add((*place, "environment", key), "is too long for a variable", "128 KiB; `configs` take more")
-            return None
-    differences: dict[str, Any] = {"dotenv": reader.dotenv, "awaited": frozenset(reader.awaited)}
-    unasked = differences if spec.compose is None else {}
-    return Source(name, reader.files, reader.attached, reader.env_files, environment, given, **unasked)
-
-
 def secret_values(spec: DockerStackSpec, values: Mapping[str, str], problems: Problems, place: Place) -> dict[str, str]:
     """Return the secrets of a Docker stack by their name in its files. Add a problem for each missing one.
 
@@ -186,10 +159,17 @@ def secret_values(spec: DockerStackSpec, values: Mapping[str, str], problems: Pr
 def variables_in(path: Path) -> frozenset[str]:
     """Return the names in a file of variables; none if it is missing or unreadable."""
     try:
-        text = read_file(path).decode(errors="replace") if is_file(path) else ""
+        text = read_file(path).decode("utf-8-sig", "replace") if is_file(path) else ""
     except OSError:
         return frozenset()
     return frozenset(re.findall(r"^\s*(?:export\s+)?(\w+)\s*[=:]", text, re.MULTILINE))
+
+
+def _is_legible(path: Path) -> bool:
+    try:
+        return b"\0" not in read_file(path) if is_file(path) else not path.is_symlink()
+    except OSError:
+        return False
 
 
 def read_file(path: Path) -> bytes:
@@ -204,19 +184,66 @@ def read_file(path: Path) -> bytes:
     return content
 
 
-class _Reader:
-    def __init__(self, root: Path, spec: DockerStackSpec, environment: Mapping[str, str], problems: Problems) -> None:
+class StackFiles:
+    """The files of a Docker stack, as `docker stack` reads them.
+
+    :ivar texts, documents: each Compose file as it is written, by path.
+    :ivar dotenv: names of the variables in the file `dotenv_path`, which only Docker Compose reads.
+    :ivar is_dotenv_legible: False if that file may have other variables, because it is no readable UTF-8.
+    :ivar problems: why `docker stack` cannot take the files.
+    """
+
+    def __init__(self, spec: DockerStackSpec, root: Path, values: Mapping[str, str], place: Place = ()) -> None:
+        """Read them.
+
+        :param root: the project's folder.
+        :param values: secrets by profile.
+        :param place: path of the stack in the settings.
+        """
+        self.problems = Problems()
+        self.texts: dict[str, str] = {}
+        self.documents: dict[str, dict[str, Any]] = {}
         self.files: dict[str, str] = {}
         self.attached: dict[str, bytes] = {}
         self.env_files: dict[str, bytes] = {}
-        self.environment = environment
-        self._root, self._problems = root, problems
-        self._first = os.path.normpath(spec.files[0])
-        self._secrets: dict[str, Any] = {}
-        self.dotenv = variables_in((root / self._first).with_name(".env"))
         self.awaited: set[str] = set()
+        self._root, self._place = root, place
+        self._secrets: dict[str, Any] = {}
+        self._plain, self._given = spec.environment, secret_values(spec, values, self.problems, place)
+        self.environment = {**self._plain, **self._given}
+        self.first = os.path.normpath(spec.files[0])
+        self.dotenv_path = os.path.join(os.path.dirname(self.first), ".env")
+        self.dotenv = variables_in(root / self.dotenv_path)
+        self.is_dotenv_legible = _is_legible(root / self.dotenv_path)
+        for number, path in enumerate(spec.files):
+            try:
+                self._read(os.path.normpath(path))
+            except OSError as error:
+                allowed = "a path relative to the project's directory"
+                self.problems.add((*place, "files", number), f"cannot be read ({error.strerror})", allowed, value=path)
+            except SettingsError as error:
+                self.problems.lines += [f"{path}: {problem}" for problem in error.problems]
 
-    def read(self, path: str) -> None:
+    def source(self, name: str, problems: Problems) -> Source | None:
+        """Return the stack, or None after adding a problem."""
+        if self.problems.lines:
+            problems.lines += self.problems.lines
+            return None
+        for key in self._given:
+            if what := self._unused(key):
+                allowed = "the name of a variable, or of a secret with `external: true`"
+                problems.add((*self._place, "secrets", key), what, allowed)
+                return None
+        environment = {**self._plain, **{key: value for key, value in self._given.items() if self._is_variable(key)}}
+        for key, value in environment.items():
+            if len(f"{key}={value}".encode()) >= _LONGEST_VARIABLE:
+                allowed = "128 KiB; `configs` take more"
+                problems.add((*self._place, "environment", key), "is too long for a variable", allowed)
+                return None
+        awaited = frozenset(self.awaited)
+        return Source(name, self.files, self.attached, self.env_files, environment, self._given, awaited=awaited)
+
+    def _read(self, path: str) -> None:
         """Read a Compose file and the files that it names.
 
         :raises OSError: it cannot be read.
@@ -225,8 +252,9 @@ class _Reader:
         text = decode(read_file(self._root / path))
         check_aliases(text)
         document = read_document(text)
+        self.texts[path], self.documents[path] = text, document
         for line, what, allowed in (*find_faults(document, self.environment, self.dotenv), *find_refused(document)):
-            self._problems.add(f"line {line}", what, allowed, file=path)
+            self.problems.add(f"line {line}", what, allowed, file=path)
         self.awaited |= awaited_services(document)
         changed = older_forms(document)
         for section in ("secrets", "configs"):
@@ -247,26 +275,26 @@ class _Reader:
 
     def _from_first(self, path: str) -> str:
         """Return a path as the Compose files can name it."""
-        return write_document(escape(os.path.relpath(below(path), PurePosixPath(below(self._first)).parent)))
+        return write_document(escape(os.path.relpath(below(path), PurePosixPath(below(self.first)).parent)))
 
     def _attach(self, path: str, written: Text, files: dict[str, bytes], *, optional: bool = False) -> str:
         """Read a file that a Compose file names, and return its path. An optional file may be missing."""
-        file = os.path.normpath(PurePosixPath(self._first).parent / substitute(written, self.environment))
+        file = os.path.normpath(PurePosixPath(self.first).parent / substitute(written, self.environment))
         try:
             files[file] = read_file(self._root / file)
         except OSError as error:
             if optional and isinstance(error, FileNotFoundError):
                 return ""
-            what, allowed = f"{written} cannot be read ({error.strerror})", f"a path relative to {self._first}"
-            self._problems.add(f"line {written.line}", what, allowed, file=path)
+            what, allowed = f"{written} cannot be read ({error.strerror})", f"a path relative to {self.first}"
+            self.problems.add(f"line {written.line}", what, allowed, file=path)
         return file
 
-    def is_variable(self, name: str) -> bool:
+    def _is_variable(self, name: str) -> bool:
         """Return True if a value is more than the content of an external secret, which may be too long for Docker."""
         used = re.compile(rf"\$\{{?{re.escape(name)}(?!\w)")
         return name not in self._secrets or any(map(used.search, self.files.values()))
 
-    def unused(self, secret: str) -> str:
+    def _unused(self, secret: str) -> str:
         """Return why the value of a secret would reach no service; empty if it does."""
         texts = [*self.files.values(), *(content.decode(errors="replace") for content in self.env_files.values())]
         if not any(re.search(rf"(?<![\w.-]){re.escape(secret)}(?![\w.-])", text) for text in texts):

@@ -12,15 +12,14 @@ from metalswarm.compose.generated.portainer import portainer_stack
 from metalswarm.compose.generated.proxy import proxy_stack
 from metalswarm.compose.generated.workloads import translate_workloads
 from metalswarm.compose.output_cache import OutputCache
-from metalswarm.compose.projects.program import find_compose
-from metalswarm.compose.projects.project import Workspace, read_project
+from metalswarm.compose.projects.project import Workspace
+from metalswarm.compose.reading import read_stack
 from metalswarm.compose.secret_values import secrets_of
 from metalswarm.compose.services.routes import may_have_routes
-from metalswarm.compose.source import Source, read_source
+from metalswarm.compose.source import Source
 from metalswarm.compose.syntax.names import HTTPS, PORTAINER, WORKLOADS
 from metalswarm.masking import keep_stack_secrets
 from metalswarm.parallel import in_parallel
-from metalswarm.settings.problems import Path as Place
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import ClusterSpec, Fleet
 
@@ -51,16 +50,10 @@ def read_sources(
     """
     problems = Problems()
     spec = fleet.clusters[cluster]
-    place: Place = ("clusters", spec.name)
     found = [portainer_stack(spec, fleet.docker, values, problems), proxy_stack(spec, root, values, problems)]
     left_out = ProjectFiles.read(fleet, root) if any(stack.build for stack in spec.stacks.values()) else None
     workspace = Workspace(root, values, left_out, outputs, has_proxy=bool(spec.https))
-    projects = _read_projects(spec, workspace, problems)
-    for name, stack in spec.stacks.items():
-        if stack.compose:
-            found.append(projects[name])
-        else:
-            found.append(read_source(name, stack, root, values, problems, (*place, "stacks", name)))
+    found += _read_files(spec, workspace, problems)
     if spec.workloads:
         found.append(translate_workloads(spec, root, values, problems))
     problems.raise_if_any()
@@ -69,19 +62,17 @@ def read_sources(
     return sources
 
 
-def _read_projects(cluster: ClusterSpec, workspace: Workspace, problems: Problems) -> dict[str, Source | None]:
-    """Read the stacks with `compose: true` in parallel, because most of the time goes into starting Compose."""
-    problems_of = {name: Problems() for name, stack in cluster.stacks.items() if stack.compose}
+def _read_files(cluster: ClusterSpec, workspace: Workspace, problems: Problems) -> list[Source | None]:
+    """Read the stacks of `stacks` in parallel, because most of the time goes into starting Docker Compose."""
+    problems_of = {name: Problems() for name in cluster.stacks}
 
     def read(name: str) -> Source | None:
         stack, place = cluster.stacks[name], ("clusters", cluster.name, "stacks", name)
-        return read_project(name, stack, workspace, problems_of[name], place)
+        return read_stack(name, stack, workspace, problems_of[name], place)
 
-    if problems_of:
-        find_compose()  # otherwise each thread would start Compose to test it
     sources = in_parallel(read, problems_of, limit=_COMPOSE_PROCESSES)
     problems.lines += [line for own in problems_of.values() for line in own.lines]
-    return sources
+    return [*sources.values()]
 
 
 def _in_cluster(source: Source, fleet: Fleet, cluster: ClusterSpec, values: Mapping[str, str]) -> Source:

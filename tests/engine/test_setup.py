@@ -30,7 +30,7 @@ SETUP = "metalswarm init --setup"
 class User:
     """A user with an SSH key and an empty project directory. `~/arguments` has those of each Pulumi command."""
 
-    def __init__(self, home: Path, pulumi: Path) -> None:
+    def __init__(self, home: Path, pulumi: Path, compose: Path) -> None:
         self.home, self.folder = home, home / "servers"
         self.stack_file, self.passphrase = self.folder / "Pulumi.prod.yaml", home / ".metalswarm-passphrase"
         for name in ("servers", ".ssh", "bin"):
@@ -39,6 +39,7 @@ class User:
         asyncssh.generate_private_key("ssh-ed25519").write_private_key(home / ".ssh" / "id_ed25519")
         (home / "bin" / "pulumi").write_text(f'#!/bin/sh\necho "$*" >>~/arguments\nexec {pulumi} "$@"\n')
         (home / "bin" / "pulumi").chmod(0o755)
+        (home / "bin" / "docker-compose").symlink_to(compose)  # so that nothing is downloaded
         self.variables = {
             "HOME": str(home),
             "PULUMI_HOME": str(home / ".pulumi"),  # Pulumi ignores HOME
@@ -66,8 +67,8 @@ class User:
 
 
 @pytest.fixture
-def user(tmp_path: Path, pulumi_bin: Path) -> User:
-    return User(tmp_path, pulumi_bin)
+def user(tmp_path: Path, pulumi_bin: Path, compose_bin: Path) -> User:
+    return User(tmp_path, pulumi_bin, compose_bin)
 
 
 def test_the_program_of_the_readme_has_a_preview_after_one_command(user: User) -> None:

@@ -1,5 +1,6 @@
 # Compose files in the shapes that teams have, with what the preview says to them.
 # The cluster has the manager n1 and the worker n2 with the label tier: web. `secret` is in no plan.
+# Files that would need Docker Compose have `compose: false` here. tests/unit/compose/test_differences.py runs it.
 a reverse proxy with certificates:
   file: |
     version: "3.8"
@@ -57,15 +58,16 @@ a blog from the manual of docker compose:
   notes: ["a: Swarm ignores restart (db, wordpress) and depends_on (wordpress)"]
 
 a database that listens on one address:
+  stack: {compose: false}
   file: |
     services:
       db: {image: "postgres:16", ports: ["127.0.0.1:5432:5432"], tmpfs: [/tmp], shm_size: 1g}
-  notes:
-    - "a: warning: Docker Compose reads this differently: shm_size, tmpfs have no effect; a loopback port is open on each host. Set `compose: true` in the stack for Compose's reading, which changes running services, or `compose: false` to keep this one"
-    - "a: Swarm ignores shm_size (db) and tmpfs (db)"
-    - "a: port 5432 of db is open on all addresses of each host, not only on 127.0.0.1"
+  refused:
+    - "a.yml: line 2: services.db.ports has an address, which would be open on all addresses of each host with `compose: false`; allowed: no such port, or one without an address, or a stack without that key"
+    - "a.yml: line 2: has services.db.tmpfs, which would have no effect with `compose: false`; allowed: a service without it, or a stack without that key"
 
 fixed addresses of containers:
+  stack: {compose: false}
   file: |
     services:
       dns:
@@ -151,6 +153,7 @@ a template as config:
     configs: {site: {file: page.html, template_driver: golang}}
 
 hardened containers:
+  stack: {compose: false}
   file: |
     services:
       web:
@@ -162,7 +165,8 @@ hardened containers:
         sysctls: {net.core.somaxconn: 1024}
         ulimits: {nofile: {soft: 1024, hard: 2048}}
         init: true
-  notes: ["a: Swarm ignores security_opt (web)"]
+  refused:
+    - "a.yml: line 7: has services.web.security_opt, which would have no effect with `compose: false`; allowed: a service without it, or a stack without that key"
 
 the network of the host:
   file: |
@@ -171,6 +175,7 @@ the network of the host:
     networks: {outside: {external: true, name: host}}
 
 a file for docker compose with its own network:
+  stack: {compose: false}
   file: |
     services:
       app: {build: ./app, image: "shop/app:1", networks: [internal], container_name: app}
@@ -179,6 +184,7 @@ a file for docker compose with its own network:
     - "a.yml: line 3: networks.internal.driver = bridge: is a driver for networks of one host, and Swarm refuses its services; allowed: overlay, or no driver, or `compose: true` in the stack"
 
 a file for docker compose that builds:
+  stack: {compose: false}
   file: |
     services:
       app:
@@ -190,6 +196,7 @@ a file for docker compose that builds:
     - "a.yml: line 4: services.app.volumes = .: exists only on this machine; allowed: `configs` or `secrets` for files, a volume for data, or an absolute path on the hosts; `compose: true` in the stack makes a config of a file"
 
 a database with its first contents:
+  stack: {compose: false}
   file: |
     services:
       db:
@@ -234,6 +241,7 @@ secrets as files and by name:
   notes: ["a: secret tls-2026 is external, so it must exist in the swarm"]
 
 a mail server with many ports:
+  stack: {compose: false}
   file: |
     services:
       mail:

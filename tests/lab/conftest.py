@@ -32,6 +32,11 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
         terminalreporter.write_line(f"kept: lab {lab.name}; take it down with `metalswarm lab --name {lab.name} down`")
 
 
+@pytest.fixture(scope="session", autouse=True)
+def workstation_with_compose(compose_bin: Path) -> None:
+    """Any Compose file may need that program, and `init --setup` would download it."""
+
+
 @pytest.fixture(scope="session")
 def lab() -> Iterator[Lab]:
     """Start six hosts, all off; remove them at the end of the session."""

@@ -22,10 +22,11 @@ PIN, DECLARING = "shop_wiki.pinned", "declares-volume:1"
 NOT_N3 = {"placement": {"constraints": ["node.hostname != n3"]}}
 ON_N1 = {"placement": {"constraints": ["node.hostname == n1"]}}
 ON_N2 = {"placement": {"constraints": ["node.hostname == n2"]}}
+UNPINNED = {"metalswarm.pinned": "false"}
 # Without a pause, a backup of this directory fails.
 WRITES = ["/bin/busybox", "sh", "-c", "while :; do echo row >>/data/rows; busybox sleep 0.05; done"]
 SERVICES = {
-    "db": {**IDLE, "volumes": ["data:/data", "/var/tmp:/scratch"], "deploy": NOT_N3},
+    "db": {**IDLE, "volumes": ["data:/data", "/var/tmp:/scratch"], "deploy": {**NOT_N3, "labels": UNPINNED}},
     "wiki": {
         **IDLE,
         "command": WRITES,

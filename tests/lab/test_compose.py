@@ -147,7 +147,7 @@ def test_services_get_what_compose_would_give_them(stack: LabStack) -> None:
         path.parent.mkdir(exist_ok=True)
         path.write_text(text.replace("%s", machine))
         path.chmod(0o755 if name.endswith(".sh") else 0o644)
-    stack.fleet["clusters"]["blue"]["stacks"] = {"shop": {"files": "shop/compose.yaml", "compose": True}}
+    stack.fleet["clusters"]["blue"]["stacks"] = {"shop": "shop/compose.yaml"}
     stack.up().expect()
     services = {one["Spec"]["Name"]: one["Spec"] for one in stack.docker("/services")}
     assert services.keys() == {"shop_db", "shop_migrate", "shop_probe", "shop_seed", "shop_web", "shop_worker"}

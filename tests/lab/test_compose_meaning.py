@@ -44,7 +44,7 @@ def with_curl(stack: LabStack) -> list[str]:
 def configure(stack: LabStack, services: dict[str, Any], **settings: Any) -> None:
     volumes = {"uploads": {}, "sockets": {"driver_opts": {"type": "tmpfs", "device": "tmpfs"}}}
     (stack.project.folder / "compose.yaml").write_text(yaml.safe_dump({"services": services, "volumes": volumes}))
-    stack.fleet["clusters"]["blue"]["stacks"] = {"shop": {"files": "compose.yaml", "compose": True, **settings}}
+    stack.fleet["clusters"]["blue"]["stacks"] = {"shop": {"files": "compose.yaml", **settings}}
 
 
 def inside(stack: LabStack, name: str, command: str) -> str:
@@ -129,7 +129,7 @@ def test_a_project_works_as_in_compose(stack: LabStack) -> None:
     assert status.returncode == 0, status.stdout
 
     (stack.project.folder / ".env").unlink()
-    assert "was deployed with the values of .env" in stack.preview().expect(ok=False).output
+    assert "there is no .env, so PASSWORD would get the default" in stack.preview().expect(ok=False).output
     (stack.project.folder / ".env").touch()
 
 

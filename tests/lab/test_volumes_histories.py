@@ -84,7 +84,7 @@ def test_services_that_were_deployed_by_hand_wait_for_their_host(db: Database) -
 @pytest.mark.job("by hand")
 def test_after_two_replicas_the_operator_chooses_the_copy(db: Database) -> None:
     stack, original, first = db.stack, db.host(), db.rows()[0]
-    db.write(placed("node.role == worker", replicas=2))
+    db.write(placed("node.role == worker", replicas=2, labels={"metalswarm.stays-with": ""}))
     stack.up().expect()
     assert len(db.running()) == 2
     db.write({"db": DB})
@@ -247,12 +247,13 @@ def test_prune_deletes_a_stale_copy_only_while_its_successor_answers(db: Databas
 def test_a_pinned_service_stays_with_its_bind_mount(db: Database) -> None:
     stack = db.stack
     app = {**IDLE, "volumes": ["/srv:/srv"], "deploy": {"placement": {"constraints": ["node.role == worker"]}}}
+    app["deploy"]["labels"] = {"metalswarm.pinned": "false"}
     db.write({"app": app}, name="files")
-    assert "app can start on another host, without the data of its bind mount /srv" in stack.preview().expect().output
     stack.up().expect()
     host, (task,) = db.host("files_app"), db.running("files_app")
-    app["deploy"]["labels"] = {"metalswarm.pinned": "true"}
+    del app["deploy"]["labels"]
     db.write({"app": app}, name="files")
+    assert "app stays on its first host" in stack.preview().expect().output
     stack.up().expect()
     assert [one["ID"] for one in db.running("files_app")] == [task["ID"]]
     stack.ssh("n1", f"docker node update --availability drain {host}")

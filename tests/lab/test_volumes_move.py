@@ -50,7 +50,7 @@ def send_away(db: Database) -> tuple[str, str]:
     """Edit the placement, and return source and target. Swarm would not restart this service by itself."""
     source = db.host()
     target = "n3" if source == "n2" else "n2"
-    db.write(placed(f"node.hostname == {target}", restart_policy={"condition": "none"}))
+    db.write(placed(f"node.hostname == {target}", mode="replicated", restart_policy={"condition": "none"}))
     return source, target
 
 

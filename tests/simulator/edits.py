@@ -58,7 +58,11 @@ class EditSteps:
         self._db(stack)["deploy"]["placement"]["constraints"] = [f"node.hostname != {self._host(f'@{stack}').name}"]
 
     def replicas(self, stack: str, count: str) -> None:
-        self._db(stack)["deploy"]["replicas"] = int(count)
+        """Several replicas ask for a volume on each of their hosts."""
+        deploy = self._db(stack)["deploy"]
+        deploy["replicas"] = int(count)
+        if int(count) > 1:
+            deploy.setdefault("labels", {})["metalswarm.stays-with"] = ""
 
     def image(self, stack: str) -> None:
         self._db(stack)["image"] = f"db:{int(self._db(stack)['image'][3:]) + 1}"

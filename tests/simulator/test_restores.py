@@ -173,6 +173,7 @@ def test_preview_and_status_name_a_mount_without_backup_until_it_is_excluded(sta
     user = start("small")
     mount = {"type": "bind", "source": "/srv/files", "target": "/files"}
     user.simulation.stacks["shop"]["services"]["db"]["volumes"].append(mount)
+    user.simulation.stacks["shop"]["services"]["db"]["deploy"]["labels"] = {"metalswarm.pinned": "false"}
     user.succeeds("up; backups n1 n4")
     assert named() == [True, True]
     user.simulation.fleet["clusters"]["blue"]["backup"]["volumes"]["exclude"] = ["/srv"]

@@ -12,7 +12,7 @@ from typing import Any
 
 from metalswarm.compose.checked import CheckedService
 
-__all__ = ["check_conversion"]
+__all__ = ["check_conversion", "has_valid_cpus"]
 
 _CHOICES: Mapping[tuple[str, ...], Sequence[str]] = {
     ("mode",): ("replicated", "global", "replicated-job", "global-job"),
@@ -53,6 +53,12 @@ def check_conversion(service: CheckedService) -> None:
     for mount in settings.get("volumes") or ():
         for what, allowed in _mount_faults(mount):
             service.refuse(("volumes",), what, allowed, value=mount.get("target"))
+
+
+def has_valid_cpus(service: Mapping[str, Any]) -> bool:
+    """Return True if the CPUs of a service in a normal form are numbers."""
+    amounts = ((service.get("deploy") or {}).get("resources") or {}).values()
+    return all(_is_cpus(str((amount or {}).get("cpus") or 0)) for amount in amounts)
 
 
 def _is_cpus(text: str) -> bool:

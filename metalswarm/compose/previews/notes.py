@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
@@ -20,8 +19,7 @@ from metalswarm.compose.services.volumes import (
     pin_of,
 )
 from metalswarm.compose.source import Source
-from metalswarm.compose.syntax.document import Text, entries, read_document
-from metalswarm.compose.syntax.variables import substitute
+from metalswarm.compose.syntax.document import entries
 
 __all__ = ["SILENTLY", "find_notes"]
 
@@ -30,8 +28,6 @@ _WITHOUT_EFFECT = ("env_file", "expose")
 SILENTLY = ("tmpfs",)
 """Keys that Docker ignores without a word. Source: docker/cli, cli/compose/convert/service.go."""
 _FIXED_ADDRESSES = ("ipv4_address", "ipv6_address")
-_WITH_ADDRESS = re.compile(r"(?P<address>[\d.]+|\[.*\]):(?P<port>[\d-]+):[\d-]+(?:/\w+)?")
-_ANY = ("0.0.0.0", "[::]")  # noqa: S104  (read, not bound)
 
 
 def find_notes(source: Source, normal: Mapping[str, Any]) -> Iterator[str]:
@@ -61,8 +57,6 @@ def find_notes(source: Source, normal: Mapping[str, Any]) -> Iterator[str]:
         *_scattered_volumes(source.name, normal),
     )
     yield from (f"{source.name}: {note}" for note in notes)
-    for name, address, port in _local_ports(source):
-        yield f"{source.name}: port {port} of {name} is open on all addresses of each host, not only on {address}"
 
 
 def _unset_variables(source: Source, normal: Mapping[str, Any]) -> Iterator[str]:
@@ -118,14 +112,3 @@ def _ignores_restart(service: Mapping[str, Any]) -> bool:
     """Return True if `restart` is given without effect. Without `restart_policy`, Docker uses `on-failure`."""
     given = str(service.get("restart") or "")
     return bool(given) and ("restart_policy" in (service.get("deploy") or {}) or not given.startswith("on-failure"))
-
-
-def _local_ports(source: Source) -> Iterator[tuple[str, str, str]]:
-    """Yield service, address and number of each port that is meant for one address. The normal form has none."""
-    for text in source.files.values():
-        for name, service in entries(read_document(text), "services"):
-            ports = service.get("ports")
-            for port in ports if isinstance(ports, list) else ():
-                written = substitute(port, source.environment) if isinstance(port, Text) else ""
-                if (found := _WITH_ADDRESS.fullmatch(written)) and found["address"] not in _ANY:
-                    yield name, found["address"], found["port"]

@@ -16,11 +16,17 @@ from typing import Any
 from metalswarm.compose.output_cache import Output, OutputCache
 from metalswarm.compose.projects.input_files import describe_input_files
 from metalswarm.errors import SettingsError
+from metalswarm.local.workstation import user_cache
 
-__all__ = ["FIXED_VARIABLES", "Reading", "find_compose", "read_with_compose"]
+__all__ = ["FIXED_VARIABLES", "GET_COMPOSE", "Reading", "downloaded_compose", "find_compose", "read_with_compose"]
 
 FIXED_VARIABLES = {"PWD": ".", "HOME": "~"}
 """With these values, paths stay the same on every machine."""
+
+GET_COMPOSE = (
+    "run `metalswarm init --setup`, which downloads it, or install version 2.26 or newer (the package "
+    "docker-compose-plugin, or docker-compose of Debian 13)"
+)
 
 _SECONDS = 60
 # Source: docker/cli, cli-plugins/manager/manager_unix.go.
@@ -44,12 +50,18 @@ class Reading:
     unset: tuple[str, ...]
 
 
+def downloaded_compose() -> Path:
+    """Return where `metalswarm init --setup` and `make demo` put Docker Compose on a machine without it."""
+    return Path(user_cache(), "bin", "docker-compose")
+
+
 @cache
 def find_compose() -> str | None:
-    """Return the path of the Compose plugin, or of a `docker-compose` that is not version 1."""
+    """Return the path of the Compose plugin, of a `docker-compose` that is not version 1, or of the download."""
     own = os.environ.get("DOCKER_CONFIG") or os.path.expanduser("~/.docker")
     folders = (own, *(f"{folder}/docker" for folder in _PLUGINS))
-    for name in (*(f"{folder}/cli-plugins/docker-compose" for folder in folders), "docker-compose"):
+    plugins = (f"{folder}/cli-plugins/docker-compose" for folder in folders)
+    for name in (*plugins, "docker-compose", str(downloaded_compose())):
         if path := shutil.which(name):
             try:
                 asked = subprocess.run([path, "config", "--help"], capture_output=True, timeout=_SECONDS, check=False)

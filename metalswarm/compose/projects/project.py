@@ -1,4 +1,4 @@
-"""A Docker stack with `compose: true`: Docker Compose reads its files, and the result is translated for Swarm."""
+"""A Docker stack whose files Docker Compose reads. The result is translated for Swarm."""
 
 from __future__ import annotations
 
@@ -15,17 +15,21 @@ from typing import Any
 
 from metalswarm.compose.builds.project_files import ProjectFiles
 from metalswarm.compose.builds.spec import Build
+from metalswarm.compose.meaning import ReadAs
 from metalswarm.compose.output_cache import OutputCache
 from metalswarm.compose.projects.built_images import tag_built_images
 from metalswarm.compose.projects.program import FIXED_VARIABLES, Reading, find_compose, read_with_compose
-from metalswarm.compose.source import Source, read_file, secret_values, variables_in
+from metalswarm.compose.source import Fault, Source, read_file, secret_values, variables_in
 from metalswarm.compose.syntax.document import check_aliases, entries, read_document, texts, write_document
 from metalswarm.compose.syntax.variables import escape, substitute
 from metalswarm.compose.translating.container_routes import route_containers
 from metalswarm.compose.translating.project_notes import (
+    PASSWORD,
     build_commands,
+    default_passwords,
     hidden_clients,
     undecodable_values,
+    unknown_sections,
     used_defaults,
 )
 from metalswarm.compose.translating.renaming import replace_dots
@@ -46,8 +50,6 @@ from metalswarm.settings.reading.yaml_files import decode
 from metalswarm.settings.spec import DockerStackSpec
 
 __all__ = ["Workspace", "read_project"]
-
-_INSTALL = "install Docker Compose 2.26 or newer (the package docker-compose-plugin, or docker-compose of Debian 13)"
 
 
 @dataclass(frozen=True)
@@ -72,17 +74,18 @@ def read_project(
 ) -> Source | None:
     """Read the files of a Docker stack with Docker Compose. Return None after adding a problem.
 
-    Settings that Swarm cannot run are in the result, so that they are listed with the problems of later checks.
+    This machine must have that program. Settings that Swarm cannot run are in the result, so that they are
+    listed with the problems of later checks.
 
     :param place: path of the stack in the settings.
     """
     root, before = workspace.root, len(problems.lines)
     given = secret_values(spec, workspace.values, problems, place)
     _check_builder(spec, problems, place)
-    if (program := find_compose()) is None:
-        problems.add((*place, "compose"), f"needs Docker Compose on this machine, but no engine; {_INSTALL}")
-    if program is None or len(problems.lines) > before:
+    if len(problems.lines) > before:
         return None
+    program = find_compose()
+    assert program is not None
     project = _Project(program, name, spec, given, workspace)
     try:
         reading = project.read()
@@ -98,15 +101,12 @@ def read_project(
     for key in given:
         if what := project.unused(key, reading.document):
             problems.add((*place, "secrets", key), what, "the name of a variable, or of a secret with `external: true`")
-    if reading.unset and not project.has_dotenv:
-        # As in a new clone, where the update would take away the passwords.
-        what = f"no value for {', '.join(reading.unset)}, and there is no {project.dotenv}"
-        result.refuse((), what, "a value in that file, or in `environment` or `secrets` of the stack")
+    result.faults += [*project.faults(reading), *undecodable_values(result, project.variables)]
     builds = _read_builds(result, project, workspace, problems) if spec.build else ()
-    source = replace(project.source(result), renamed=renamed, builds=builds, builder=spec.builder)
+    read_as = ReadAs.CHOSEN if spec.compose else ReadAs.COMPOSE
+    source = replace(project.source(result), read_as=read_as, renamed=renamed, builds=builds, builder=spec.builder)
     notes = [
         *project.notes(reading),
-        *undecodable_values(result, project.variables),
         *result.notes,
         *hidden_clients(result, project.documents, renamed),
         *build_commands(result, spec),
@@ -145,6 +145,7 @@ class _Project:
         self._texts: dict[str, str] = {}
         self._from_files: list[tuple[str, str]] = []
         self._cut: list[str] = []
+        self._emptied: list[str] = []
         self.documents: list[Mapping[str, Any]] = []
         self.first = self._files[0]
         self.folder = os.path.dirname(self.first)
@@ -181,7 +182,7 @@ class _Project:
         files = [os.path.relpath(self._root / path, here) for path in self._files]
         reading = self._run(self.first, files, variables)
         # Any other name is the rest of a value with a `$`.
-        if {*reading.unset} - used and not self._cut:
+        if {*reading.unset} - used and not (self._cut or self._emptied):
             self._cut.append("a value in an `env_file`")
         unset = tuple(name for name in reading.unset if name in used)
         # Compose also names variables without effect, as in an inactive profile or an unused default.
@@ -216,8 +217,10 @@ class _Project:
             variables = {name: value for name, value in self._given.items() if name in named}
             reading = self._run(path, ["-"], variables, text)
             for unset in reading.unset:
-                keys = re.findall(rf"^\s*(?:export\s+)?([\w.-]+)\s*=.*\$\{{?{unset}\b", named, re.MULTILINE)
-                self._cut += [f"{key} in {path}" for key in keys]
+                uses = re.findall(rf"^\s*(?:export\s+)?([\w.-]+)\s*=.*\$(\{{?){unset}\b", named, re.MULTILINE)
+                # With braces, a variable is meant. Without, the `$` may be a character of a password.
+                for key, brace in uses:
+                    (self._emptied if brace else self._cut).append(f"{key} in {path}")
             for reader in services:
                 found = reading.document["services"][reader].get("environment") or {}
                 self._from_files += [(name, value) for name, value in found.items() if value is not None]
@@ -238,6 +241,8 @@ class _Project:
             raise SettingsError([f"{path}: {what}"]) from None
         except SettingsError as error:
             raise SettingsError([f"{path}: {problem}" for problem in error.problems]) from None
+        if sections := [f"{path}: {problem}" for problem in unknown_sections(document)]:
+            raise SettingsError(sections)
         self._texts[path] = text
         self.documents.append(document)
         for _, service in entries(document, "services"):
@@ -268,14 +273,32 @@ class _Project:
         is_passed = write_document(self._secrets[secret])[1:-1] in write_document(document)
         return "" if is_named or is_passed else "is in none of the files"
 
+    @property
+    def _known(self) -> set[str]:
+        return {*self.variables, *FIXED_VARIABLES, "COMPOSE_PROJECT_NAME"}
+
+    def faults(self, reading: Reading) -> Iterator[Fault]:
+        """Yield what would lose a password."""
+        given = "a value in that file, or in `environment` or `secrets` of the stack"
+        if reading.unset and not self.has_dotenv:
+            # As in a new clone, where the update would take away the passwords.
+            yield Fault((), f"no value for {', '.join(reading.unset)}, and there is no {self.dotenv}", given)
+        elif passwords := ", ".join(filter(PASSWORD.search, reading.unset)):
+            yield Fault((), f"no value for {passwords} in {self.dotenv}", f"{given}; it may be empty")
+        if not self.has_dotenv:
+            yield from default_passwords(self.documents, self._known, self.dotenv)
+        for what in self._cut:
+            allowed = (
+                "single quotes around the value to keep the word, `${NAME:-}` for an optional variable, or no such word"
+            )
+            yield Fault((), f"{what} would lose the word after its `$`, which is no variable", allowed)
+
     def notes(self, reading: Reading) -> Iterator[str]:
         if reading.unset:
             yield f"variables without a value are empty: {', '.join(reading.unset)}"
-        for what in self._cut:
-            yield f"{what} loses the word after its `$`, which is no variable; single quotes around the value keep it"
+        yield from (f"{what} has a variable without a value, which is empty" for what in self._emptied)
         if not self.has_dotenv:
-            known = {*self.variables, *FIXED_VARIABLES, "COMPOSE_PROJECT_NAME"}
-            yield from used_defaults(self.documents, known, self.dotenv)
+            yield from used_defaults(self.documents, self._known, self.dotenv)
         if self.unread:
             yield self.unread
         listed = self._paths(self.folder, re.findall("[^:]+", self.variables.get("COMPOSE_FILE", "")))
@@ -311,6 +334,7 @@ class _Project:
             missing_dotenv="" if self.has_dotenv else self.dotenv,
             unread=self.unread,
             faults=tuple(result.faults) if result else (),
+            implied=tuple(result.implied) if result else (),
         )
 
     def _from_env_files(self, document: Mapping[str, Any]) -> Iterator[tuple[str, str]]:

@@ -14,7 +14,6 @@ from typing import Any
 
 __all__ = [
     "BUILT_LABEL",
-    "DIFFERENTLY",
     "FOR_HOSTS",
     "FOR_REGISTRY",
     "HTTPS",
@@ -48,8 +47,6 @@ WORKLOADS = "workloads"
 _DIGITS = 10
 # Docker allows 64 characters.
 _LONGEST = 64 - _DIGITS - 1
-DIFFERENTLY = "Docker Compose reads this differently"
-"""Words that mark a note as such a warning, which a preview shows also for an unchanged stack."""
 WARNING = "warning: "
 """Beginning of a note that a preview shows also for an unchanged stack."""
 PROXY_DIRECTORY = "/var/lib/metalswarm-proxy"

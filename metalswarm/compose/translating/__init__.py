@@ -1,1 +1,1 @@
-"""Translation of a Compose project for Swarm, with `compose: true`."""
+"""Translation of a Compose project for Swarm."""

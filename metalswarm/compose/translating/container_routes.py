@@ -6,6 +6,7 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
+from metalswarm.compose.meaning import Implied
 from metalswarm.compose.services.routes import DOMAIN, is_routed, service_labels
 from metalswarm.compose.services.traefik_labels import definitions_in
 from metalswarm.compose.translating.translated import Translated
@@ -23,6 +24,7 @@ def route_containers(result: Translated) -> None:
         keys.setdefault("deploy", {}).setdefault("labels", {}).update(moved)
         if labels:
             keys["labels"] = labels
+        result.implied.append(Implied(name, "route"))
         result.notes.append(f"the proxy of `https` gets the Traefik labels of {name}")
 
 

@@ -1,4 +1,4 @@
-"""Notes about a Compose project that need its files as they are written, and not only Compose's reading."""
+"""Notes and faults of a Compose project that need its files as they are written, and not only Compose's reading."""
 
 from __future__ import annotations
 
@@ -8,33 +8,53 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
 from metalswarm.cluster.preview import names_in_short
-from metalswarm.compose.syntax.document import entries, texts
-from metalswarm.compose.syntax.names import WARNING
+from metalswarm.compose.source import Fault
+from metalswarm.compose.syntax.document import Text, entries, texts
 from metalswarm.compose.translating.translated import Translated
 from metalswarm.settings.spec import DockerStackSpec
 
+PASSWORD = re.compile(r"(PASS(WORD|WD|PHRASE)?|_PWD?|SECRET|TOKEN|(_|API)KEY(_BASE)?)$", re.IGNORECASE)
+"""Finds the names of variables that hold a credential."""
+
 _WITH_DEFAULT = re.compile(r"\$\{(\w+):?-[^}]")
-_SECRET_NAME = re.compile("PASS|SECRET|TOKEN|KEY", re.IGNORECASE)
+_SECTIONS = ("configs", "include", "name", "networks", "secrets", "services", "version", "volumes")
 # Servers that filter or log by the client's address: FTP, SSH, mail, DNS, HTTPS, syslog and SIP.
 _ADDRESS_MATTERS = frozenset((21, 22, 25, 53, 110, 143, 443, 465, 514, 587, 601, 853, 993, 995, 5060, 5061, 6514))
 
 
 def used_defaults(documents: Sequence[Mapping[str, Any]], known: Collection[str], dotenv: str) -> Iterator[str]:
-    """Name the variables that get their default in a project without `.env`, likely passwords first."""
-    values = (text.replace("$$", "") for document in documents for text in texts(document))
-    unset = {name for text in values for name in _WITH_DEFAULT.findall(text) if name not in known}
-    if unset:
-        names = names_in_short(sorted(unset, key=lambda name: (not _SECRET_NAME.search(name), name)))
+    """Name the variables that get their default in a project without `.env`."""
+    if names := names_in_short(_with_default(documents, known)):
         yield f"there is no {dotenv}, so the defaults of {names} are used. Create it, empty if they are right"
 
 
-def undecodable_values(result: Translated, variables: Mapping[str, str]) -> Iterator[str]:
-    """Name the variables in which Compose has replaced bytes that are not UTF-8."""
+def default_passwords(documents: Sequence[Mapping[str, Any]], known: Collection[str], dotenv: str) -> Iterator[Fault]:
+    """Refuse the passwords that get their default in a project without `.env`, as in a new clone."""
+    if names := [*filter(PASSWORD.search, _with_default(documents, known))]:
+        what = f"there is no {dotenv}, so {names_in_short(names)} would get the default that anybody can read"
+        yield Fault((), what, "a value in that file or in `secrets` of the stack; an empty file accepts the default")
+
+
+def _with_default(documents: Sequence[Mapping[str, Any]], known: Collection[str]) -> list[str]:
+    values = (text.replace("$$", "") for document in documents for text in texts(document))
+    return sorted({name for text in values for name in _WITH_DEFAULT.findall(text) if name not in known})
+
+
+def unknown_sections(document: Mapping[str, Any]) -> Iterator[str]:
+    """Refuse the sections of a file that newer versions of Docker Compose accept, and that Swarm would not get."""
+    for key in document:
+        if isinstance(key, Text) and key not in _SECTIONS and not key.startswith("x-"):
+            allowed = "a service with `deploy.mode: replicated-job`" if key == "jobs" else ", ".join(_SECTIONS)
+            yield f"line {key.line}: {key}: is a section that Swarm does not have; allowed: {allowed}"
+
+
+def undecodable_values(result: Translated, variables: Mapping[str, str]) -> Iterator[Fault]:
+    """Refuse the variables in which Compose has replaced bytes that are not UTF-8."""
     environments = [variables, *(keys.get("environment", {}) for _, keys in entries(result.document, "services"))]
     damaged = {name for values in environments for name, value in values.items() if "\ufffd" in (value or "")}
     if damaged:
-        names = names_in_short(sorted(damaged))
-        yield f"{WARNING}characters are lost in {names}. Save `.env` and each `env_file` as UTF-8"
+        what = f"characters would be lost in {names_in_short(sorted(damaged))}"
+        yield Fault((), what, "`.env` and each `env_file` in UTF-8")
 
 
 def hidden_clients(

@@ -7,6 +7,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from metalswarm.compose.meaning import Implied
 from metalswarm.compose.services.volumes import Consumer, Mount, consumers_in, mounts_in
 from metalswarm.compose.source import Fault
 from metalswarm.settings.problems import Path
@@ -66,6 +67,7 @@ class Translated:
     notes: list[str] = field(default_factory=list)
     faults: list[Fault] = field(default_factory=list, repr=False)
     may_end: list[str] = field(default_factory=list)
+    implied: list[Implied] = field(default_factory=list, repr=False)
 
     @property
     def external_volumes(self) -> set[str]:

@@ -7,12 +7,21 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from metalswarm.compose.meaning import Implied
 from metalswarm.compose.translating.translated import LARGEST_CONFIG, TOO_LARGE, Local, LocalFile, Service
 
 __all__ = ["files", "is_local", "name_anonymous_volumes", "shm_size", "tmpfs", "volumes"]
 
 # Docker mounts each tmpfs like this.
 _TMPFS_DEFAULTS = ("", "rw", "noexec", "nosuid", "nodev", "mode=1777")
+_OPEN_MODE = re.compile("mode=0?1?777")
+_PERMISSIVE_OPTIONS = (
+    ("mode", 0o777),
+    ("mode", 0o1777),
+    ("mode", 1777),
+    ("recursive", "enabled"),
+    ("recursive", "writable"),
+)
 _SIZE = re.compile(r"size=(\d+)([kmg]?)", re.IGNORECASE)
 _PRIVATE_KEY = re.compile(rb"-----BEGIN [A-Z0-9 ]*PRIVATE KEY")
 
@@ -39,12 +48,19 @@ def volumes(service: Service, mounts: Sequence[Mapping[str, Any]]) -> None:
                 "volumes", f"{what}, which `docker stack` lacks", "a whole volume, a bind or a tmpfs", target
             )
             continue
-        for key in options.keys() - {"propagation", "nocopy", "size"}:
-            service.ignore(f"{key} of {target}")
+        for key in sorted(options.keys() - {"propagation", "nocopy", "size"}):
+            if (key, options[key]) in _PERMISSIVE_OPTIONS or key not in ("mode", "recursive"):
+                service.ignore(f"{key} of {target}")
+            else:
+                _refuse_option(service, "volumes", key, target)
         kept = {key: options[key] for key in ("propagation", "nocopy") if key in options}
         kept |= {"size": int(options["size"])} if "size" in options else {}
         same = {key: mount[key] for key in ("type", "source", "target", "read_only") if mount.get(key)}
         service.add("volumes", {**same, **({kind: kept} if kept else {})})
+
+
+def _refuse_option(service: Service, key: str, option: str, target: str) -> None:
+    service.refuse(key, f"has a restriction in `{option}`, which Swarm would drop", "the mount without it", target)
 
 
 def name_anonymous_volumes(service: Service) -> None:
@@ -57,6 +73,8 @@ def name_anonymous_volumes(service: Service) -> None:
             service.note(f"{loss}. If it holds data, give that volume a name")
         else:
             mount["source"] = service.new_volume(mount["target"])
+            volume = f"{service.stack.stack}_{mount['source']}"
+            service.stack.implied.append(Implied(service.name, "volume", volume, mount["target"]))
 
 
 def _local(service: Service, mount: Mapping[str, Any], local: Local) -> None:
@@ -140,6 +158,8 @@ def tmpfs(service: Service, given: Sequence[str]) -> None:
             elif option == "exec":
                 what = "has the option exec, but Swarm runs no program from a tmpfs"
                 service.refuse("tmpfs", what, "no exec, or a volume", target)
+            elif option.startswith(("mode=", "size=", "nr_")) and not _OPEN_MODE.fullmatch(option):
+                _refuse_option(service, "tmpfs", option.partition("=")[0], target)
             elif option not in _TMPFS_DEFAULTS:
                 service.ignore(f"{option} of {target}")
         service.add("volumes", mount)

@@ -9,9 +9,9 @@ from collections import Counter
 from collections.abc import Sequence
 from itertools import permutations
 
+from metalswarm.compose.meaning import Implied
 from metalswarm.compose.services.volumes import ONE_HOST, PINNED, STAYS_WITH
 from metalswarm.compose.syntax.constraints import read_constraint
-from metalswarm.compose.syntax.names import WARNING
 from metalswarm.compose.translating.sharing import find_sharing, watches_containers
 from metalswarm.compose.translating.translated import Service, Translated
 
@@ -45,10 +45,9 @@ def _place_group(result: Translated, members: Sequence[Service], shared: str) ->
         return
     who = _describe(members)
     if _are_placed_apart(members):
-        result.notes.append(
-            f"{WARNING}{who} cannot share {shared}, because their constraints select different hosts. If that is "
-            f'intended, add `{STAYS_WITH}: ""` to their `deploy.labels`'
-        )
+        what = f"keeps {who} on different hosts, where they cannot share {shared}"
+        allowed = f'constraints that one host meets, or `{STAYS_WITH}: ""` in their `deploy.labels` for separate data'
+        next(one for one in members if one.consumer.constraints).refuse("deploy.placement", what, allowed)
     else:
         _keep_together(members)
         if any(service.replicas > 1 for service in members):
@@ -113,6 +112,7 @@ def _keep_together(members: Sequence[Service]) -> None:
     for service in members:
         if service.replicas > 1 or volume not in service.consumer.volumes:
             service.at("deploy", "labels")[STAYS_WITH] = volume
+            service.stack.implied.append(Implied(service.name, "host", volume))
 
 
 def _leading_volume(members: Sequence[Service]) -> str:

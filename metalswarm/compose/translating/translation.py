@@ -10,14 +10,18 @@ from typing import Any
 
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
+from metalswarm.compose.normal_form import MTU_OPTION
 from metalswarm.compose.services.routes import DOMAIN, service_labels
 from metalswarm.compose.services.schedules import AWAITED_JOB, is_scheduled
 from metalswarm.compose.translating import translated_mounts as mounts
+from metalswarm.compose.translating.adaptation import adapt_services
+from metalswarm.compose.translating.restrictions import RESTRICTIONS, dropped_restriction, restricts_bridge
 from metalswarm.compose.translating.translated import Local, Service, Translated
-from metalswarm.compose.translating.translated_health import adapt_health_check
-from metalswarm.compose.translating.translated_placement import place_services
 
-__all__ = ["local_paths", "translate"]
+__all__ = ["OVERLAY_OPTIONS", "SERVICE_KEYS", "is_literal_template", "local_paths", "translate"]
+
+OVERLAY_OPTIONS = ("encrypted", MTU_OPTION, "com.docker.network.driver.overlay.vxlanid_list")
+"""Options of a network without a driver that its overlay network keeps."""
 
 _Rule = Callable[[Service, str, Any], None]
 """Called with the service, a key and its value."""
@@ -68,10 +72,7 @@ def translate(
     for kind in ("secrets", "configs"):
         for name, entry in (read.get(kind) or {}).items():
             _content(result, kind, name, _named(result, name, entry), variables)
-    for service in services:
-        mounts.name_anonymous_volumes(service)
-        adapt_health_check(service)
-    place_services(result, services, one_host=one_host)
+    adapt_services(result, services, one_host=one_host)
     result.notes[:0] = _summaries(result)
     return result
 
@@ -124,6 +125,13 @@ def _refused(allowed: str, *harmless: str) -> _Rule:
             service.refuse(key, "has no equivalent in Swarm", allowed)
 
     return rule
+
+
+def _restriction(service: Service, key: str, value: Any) -> None:
+    if dropped_restriction(key, [*map(str, value if isinstance(value, list) else [value])]):
+        service.refuse(key, "confines the service, and Swarm would run it without that", RESTRICTIONS[key])
+    else:
+        service.ignore(key)
 
 
 def _build(service: Service, key: str, value: Any) -> None:
@@ -180,10 +188,14 @@ def _entrypoint(service: Service, key: str, entrypoint: list[str]) -> None:
         service.refuse(key, "is empty, and Swarm would run the image's entrypoint", "a `command` too")
 
 
-def _environment(service: Service, key: str, variables: Mapping[str, str | None]) -> None:
+def is_literal_template(value: str) -> bool:
     """Swarm reads each value as a Go template. Only those with its own placeholders are meant as one."""
+    return "{{" in value and not _SWARM_TEMPLATE.search(value)
+
+
+def _environment(service: Service, key: str, variables: Mapping[str, str | None]) -> None:
     service.keys[key] = {
-        name: value.replace("{{", '{{"{{"}}') if value and not _SWARM_TEMPLATE.search(value) else value
+        name: value.replace("{{", '{{"{{"}}') if value and is_literal_template(value) else value
         for name, value in variables.items()
     }
 
@@ -291,10 +303,12 @@ def _one_shot(service: Service) -> None:
             service.refuse(f"deploy.labels.{SCHEDULE_LABEL}", *AWAITED_JOB)
         return
     serves = "service_healthy" in awaited or _takes_requests(read)
-    ends = _COMPLETED in awaited or (_restarts(read) == "none" and not serves and not awaited)
+    # Without replicas, it waits for a scheduler to scale it.
+    ends = _COMPLETED in awaited or (_restarts(read) == "none" and not serves and not awaited and service.replicas > 0)
     deploy = service.keys.get("deploy", {})
     if _COMPLETED in awaited and deploy.get("mode") in ("replicated", "global"):
-        service.note(f"no service waits for the end of {service.name}, unless it has `deploy.mode: replicated-job`")
+        what = "makes Swarm start it again and again, and no service would wait for its end"
+        service.refuse("deploy.mode", what, "replicated-job, or another `condition` in `depends_on`", deploy["mode"])
     if not ends or "mode" in deploy:
         if read.get("restart") == "no":
             service.ignore("restart")
@@ -330,14 +344,22 @@ def _named(result: Translated, name: str, entry: Mapping[str, Any] | None) -> di
     return kept
 
 
+def _bridge_as_overlay(result: Translated, name: str, entry: dict[str, Any]) -> None:
+    entry.pop("driver", None)
+    options = entry.pop("driver_opts", {})
+    if shared := {option: options.pop(option) for option in OVERLAY_OPTIONS if option in options}:
+        entry["driver_opts"] = shared
+    for option, value in options.items():
+        if restricts_bridge(option, value):
+            allowed = "a network without it; `internal: true` and unpublished ports work in Swarm"
+            result.refuse(("networks", name, "driver_opts", option), "confines a bridge only", allowed)
+        else:
+            result.ignore(option, f"network {name}")
+
+
 def _network(result: Translated, name: str, entry: dict[str, Any]) -> None:
     if entry.get("driver", "bridge") == "bridge":
-        entry.pop("driver", None)
-        options = entry.pop("driver_opts", {})
-        if "encrypted" in options:
-            entry["driver_opts"] = {"encrypted": options.pop("encrypted")}
-        for option in options:
-            result.ignore(option, f"network {name}")
+        _bridge_as_overlay(result, name, entry)
     ipam = entry.pop("ipam", {})
     parts = ipam.get("config") or ()
     if ipam.get("driver", "default") != "default":
@@ -422,13 +444,13 @@ _RULES: Mapping[str, _Rule] = {
     **dict.fromkeys(("attach", "cpu_period", "develop", "env_file", "expose", "label_file", "profiles"), _needless),
     **dict.fromkeys(
         (
-            *("annotations", "blkio_config", "cgroup_parent", "cpu_count", "cpu_percent", "cpu_rt_period"),
-            *("cpu_rt_runtime", "cpu_shares", "cpuset", "dns_opt", "domainname", "external_links"),
-            *("mac_address", "mem_swappiness", "memswap_limit", "oom_kill_disable", "oom_score_adj", "pull_policy"),
-            *("security_opt", "storage_opt"),
+            *("annotations", "cpu_count", "cpu_percent", "cpu_rt_period", "cpu_rt_runtime", "cpu_shares", "dns_opt"),
+            *("domainname", "external_links", "mac_address", "mem_swappiness", "oom_kill_disable", "oom_score_adj"),
+            "pull_policy",
         ),
         _ignored,
     ),
+    **dict.fromkeys(RESTRICTIONS, _restriction),
     "privileged": _refused("`cap_add` with the capabilities that it needs"),
     **dict.fromkeys(("devices", "device_cgroup_rules"), _refused("a service without devices")),
     "gpus": _refused("generic_resources in `deploy.resources.reservations`"),
@@ -439,3 +461,4 @@ _RULES: Mapping[str, _Rule] = {
     **dict.fromkeys(("post_start", "pre_stop"), _refused("a step in `entrypoint`")),
     "volumes_from": _refused("the same named volume in both services"),
 }
+SERVICE_KEYS = frozenset(_RULES)

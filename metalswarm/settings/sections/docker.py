@@ -94,10 +94,10 @@ class DockerStackSpec(Setting):
     :ivar files: Compose files, relative to the project's folder; later ones are merged into the first.
     :ivar environment: values of variables in the files.
     :ivar secrets: profiles of secrets, by the name of a variable or of an external secret in the files.
-    :ivar compose: true reads the files with Docker Compose and translates them for Swarm. false reads them as
-        `docker stack` does; so does the default, which warns of differences.
-    :ivar one_host: with `compose: true`, keep all services on one host.
-    :ivar build: with `compose: true`, an update builds and delivers the images of services with `build`.
+    :ivar compose: by default, the files mean what they mean in Docker Compose, which runs only if they need it. true
+        always runs it. false reads them as `docker stack` does, and adapts nothing.
+    :ivar one_host: keep all services on one host.
+    :ivar build: an update builds and delivers the images of services with `build`.
     :ivar builder: the Docker Engine that builds, on this machine or on a host. Default: this machine's, if
         it is running.
     :ivar consul: true gives all services the addresses and the CA of the cluster's Consul, and a token for the keys

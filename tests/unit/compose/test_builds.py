@@ -149,7 +149,7 @@ def test_a_secret_of_a_build_is_neither_in_the_tag_nor_in_the_swarm(tmp_path: Pa
         ("{target: prod}", {}, "prod is no stage of the Dockerfile; allowed: base"),
         ("{privileged: true}", {}, "privileged: is not supported"),
         ("{args: {A: $WORD}}", {"secrets": {"WORD": "db"}}, "A has a secret of the stack"),
-        (".", {"compose": False}, "shop.build: .*together with `compose: true`"),
+        (".", {"compose": False}, "shop.build: .*a stack without `compose: false`"),
         (".", {"build": False, "builder": "local"}, "shop.builder: has no effect"),
         (".", {"builder": "n1"}, "shop.builder.*n1.*local"),
     ],

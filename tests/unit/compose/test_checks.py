@@ -20,7 +20,10 @@ def refusals(root, *stacks: str, docker: bool = True, **cluster: Any) -> list[st
     """Return the problems of the stacks a, b and so on, in a cluster with the manager n1 and the worker n2."""
     wanted = document()
     names = "abc"[: len(stacks)]
-    wanted["clusters"]["blue"] |= {"stacks": {name: f"{name}.yml" for name in names}, **cluster}
+    wanted["clusters"]["blue"] |= {
+        "stacks": {name: {"files": f"{name}.yml", "compose": False} for name in names},
+        **cluster,
+    }
     wanted["pools"]["core"]["labels"] = {"tier": "web"}
     wanted["hosts"] = {"n2": {"labels": {"disk": "SSD"}}}
     for name, text in zip(names, stacks, strict=True):
@@ -271,7 +274,7 @@ def test_without_the_docker_command_the_files_alone_are_checked(tmp_path) -> Non
 @with_docker
 def test_a_later_file_replaces_what_does_not_work(tmp_path) -> None:
     wanted = document()
-    wanted["clusters"]["blue"]["stacks"] = {"shop": {"files": ["dev.yml", "prod.yml"]}}
+    wanted["clusters"]["blue"]["stacks"] = {"shop": {"files": ["dev.yml", "prod.yml"], "compose": False}}
     (tmp_path / "dev.yml").write_text("services: {web: {build: ., ports: ['80:80'], volumes: ['./www:/www']}}")
     (tmp_path / "prod.yml").write_text("services: {web: {image: shop, volumes: ['/srv/www:/www'], ports: ['22:80']}}")
     with pytest.raises(SettingsError) as refused:

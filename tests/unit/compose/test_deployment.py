@@ -8,7 +8,7 @@ import pytest
 
 from metalswarm.compose.deployment import deployment_of
 from metalswarm.compose.normal_form import has_docker, normalise_here
-from metalswarm.compose.source import read_source
+from metalswarm.compose.source import StackFiles
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import DockerStackSpec
 
@@ -44,7 +44,7 @@ def project(tmp_path: Path) -> Path:
 def read(project: Path, **more):
     problems = Problems()
     spec = DockerStackSpec(("stacks/shop.yml",), **more)
-    source = read_source("shop", spec, project, {"shop-token": "abc"}, problems)
+    source = StackFiles(spec, project, {"shop-token": "abc"}).source("shop", problems)
     problems.raise_if_any()
     return source
 

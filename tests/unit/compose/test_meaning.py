@@ -73,21 +73,21 @@ def test_only_real_sharing_makes_a_group(tmp_path: Path, first: str, second: str
 @pytest.mark.parametrize("text", [pair("", "scale: 3"), pair("volumes: ['dat:/a']", "volumes: ['log:/a']")])
 def test_one_key_keeps_a_project_on_one_host(tmp_path: Path, text: str) -> None:
     assert groups(prepare(tmp_path, text, compose=True, one_host=True)) == ["db web"]
-    assert "together with `compose: true`" in refusals(tmp_path, db(""), one_host=True)[0]
+    assert groups(prepare(tmp_path, text, one_host=True)) == ["db web"]
 
 
 def test_constraints_that_separate_a_group_are_reported(tmp_path: Path) -> None:
     keys = "volumes: ['/srv/a:/a'], deploy: {placement: {constraints: [node.hostname == %s]}}"
     text = pair(keys % "n1", keys % "n2")
-    assert "db and web cannot share /srv/a" in prepare(tmp_path, text, compose=True).notes[0]
+    assert "keeps db and web on different hosts, where they cannot share /srv/a" in refusals(tmp_path, text)[0]
     assert "match no host that also takes service shop_db" in refusals(tmp_path, text, compose=True, one_host=True)[0]
     assert not groups(prepare(tmp_path, pair(keys % "n1", keys % "n1"), compose=True))
 
 
 def test_a_file_for_swarm_is_told_the_label_and_a_wrong_one_is_refused(tmp_path: Path) -> None:
     text = pair("volumes: ['dat:/a']", "volumes: ['dat:/a'], deploy: {replicas: 2, labels: {%s}}")
-    (note,) = prepare(tmp_path, text % "").notes
-    followed = prepare(tmp_path, text % note.split("`")[1])
+    (note,) = prepare(tmp_path, text % "", compose=False).notes
+    followed = prepare(tmp_path, text % note.split("`")[1], compose=False)
     assert (groups(followed), followed.notes) == (["db web"], ())
     assert refusals(tmp_path, text % f"{STAYS_WITH}: dat")[0].endswith("is no bound volume; allowed: shop_dat")
 

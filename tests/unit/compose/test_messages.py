@@ -47,17 +47,19 @@ def test_a_missing_or_empty_file_is_not_taken_for_a_directory(tmp_path: Path) ->
 
 
 def test_defaults_are_named_if_there_is_no_dotenv(tmp_path: Path) -> None:
-    (note,) = prepare(tmp_path, case("missing-dotenv"), compose=True).notes
-    assert note.startswith("shop: there is no shop/.env, so the defaults of DB_PASSWORD are used")
+    (note,) = prepare(tmp_path, db("user: '${OWNER:-root}'"), compose=True).notes
+    assert note.startswith("shop: there is no shop/.env, so the defaults of OWNER are used")
+    (problem,) = refusals(tmp_path, case("missing-dotenv"), compose=True)
+    assert "there is no shop/.env, so DB_PASSWORD would get the default" in problem
     assert not prepare(tmp_path, {}, compose=True, secrets={"DB_PASSWORD": "db"}).notes
     assert not prepare(tmp_path, {".env": ""}, compose=True).notes
 
 
 def test_a_dotenv_in_another_encoding_or_of_a_huge_size_is_named(tmp_path: Path) -> None:
-    prepare(tmp_path, case("missing-dotenv"), compose=True)
+    prepare(tmp_path, case("missing-dotenv") | {".env": ""}, compose=True)
     (tmp_path / "shop/.env").write_text("# für alle\nDB_PASSWORD=Bären\nOTHER=1", encoding="cp1252")
-    (note,) = prepare(tmp_path, {}, compose=True).notes
-    assert note.startswith("shop: warning: characters are lost in DB_PASSWORD, PASSWORD.")
+    (problem,) = refusals(tmp_path, {}, compose=True)
+    assert "characters would be lost in DB_PASSWORD, PASSWORD; allowed" in problem
     os.truncate(tmp_path / "shop/.env", 17 * 2**20)
     assert refusals(tmp_path, {}, compose=True) == ["shop/.env: cannot be read (it is larger than 16 MiB)"]
 
@@ -106,5 +108,5 @@ def test_services_that_may_be_setup_steps_take_one_line(tmp_path: Path) -> None:
 
 def test_an_awaited_migration_that_is_no_job_is_told_the_edit(tmp_path: Path) -> None:
     text = db("depends_on: {migrate: {condition: service_completed_successfully}}")
-    notes = prepare(tmp_path, text + "  migrate: {image: app, deploy: {mode: replicated}}", compose=True).notes
-    assert "shop: no service waits for the end of migrate, unless it has `deploy.mode: replicated-job`" in notes
+    (problem,) = refusals(tmp_path, text + "  migrate: {image: app, deploy: {mode: replicated}}")
+    assert "no service would wait for its end; allowed: replicated-job" in problem

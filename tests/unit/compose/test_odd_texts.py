@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from metalswarm.compose.normal_form import normalise_here
-from metalswarm.compose.source import Source, read_source
+from metalswarm.compose.source import Source, StackFiles
 from metalswarm.compose.syntax.document import write_document
 from metalswarm.compose.syntax.variables import escape
 from metalswarm.settings.problems import Problems
@@ -26,7 +26,7 @@ def test_docker_reads_every_character_that_was_written() -> None:
 def read(root, text: str, spec: DockerStackSpec, values: dict[str, str]) -> tuple[Source | None, list[str]]:
     (root / "shop.yml").write_text(text)
     problems = Problems()
-    return read_source("shop", spec, root, values, problems, ("stack",)), problems.lines
+    return StackFiles(spec, root, values, ("stack",)).source("shop", problems), problems.lines
 
 
 @with_docker

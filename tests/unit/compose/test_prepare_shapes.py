@@ -25,7 +25,10 @@ def test_a_file_is_taken_or_refused_with_reasons(tmp_path, name) -> None:
         (tmp_path / file).write_text(text)
     wanted = document()
     wanted["pools"]["core"]["labels"] = {"tier": "web"}
-    wanted["clusters"]["blue"] |= {"stacks": {"a": "a.yml"}, "manager": {"driver": "none"}}
+    wanted["clusters"]["blue"] |= {
+        "stacks": {"a": {"files": "a.yml", **row.get("stack", {})}},
+        "manager": {"driver": "none"},
+    }
     fleet = small_fleet(tmp_path, wanted)
     if "refused" in row:
         with pytest.raises(SettingsError) as refused:

@@ -10,9 +10,9 @@ import yaml
 from typer.testing import CliRunner
 
 from metalswarm.cli.validate import app
+from metalswarm.compose import reading
 from metalswarm.compose.deployment import deployment_of, shown_document
 from metalswarm.compose.previews.changes import StacksUpdate
-from metalswarm.compose.projects import project
 from tests.unit.compose.projects import SECRET, SEED, db, prepare, refusals, services
 from tests.unit.settings.test_validate_compose_files import SETTINGS
 
@@ -67,7 +67,8 @@ services:
 
 def test_variables_of_the_shell_stay_out(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("DB_PASS", "of-the-shell")
-    found = prepare(tmp_path, db("environment: {A: '${DB_PASS:-example}', DB_PASS: null}"), compose=True)
+    files = {"compose.yaml": db("environment: {A: '${DB_PASS:-example}', DB_PASS: null}"), ".env": ""}
+    found = prepare(tmp_path, files, compose=True)
     assert services(found)["db"]["environment"] == {"A": "example", "DB_PASS": None}
 
 
@@ -98,13 +99,13 @@ def test_a_value_stays_hidden_after_escaping_and_splitting(tmp_path: Path, value
     assert "private" not in json.dumps(shown_document(found.sources[0], found.normal["shop"]))
 
 
-def test_a_dollar_in_a_password_is_reported_without_the_password(tmp_path: Path) -> None:
+def test_a_dollar_in_a_password_is_refused_without_the_password(tmp_path: Path) -> None:
     files = {"compose.yaml": db("environment: {A: $WORD}"), ".env": "WORD=first$private"}
-    (note,) = prepare(tmp_path, files, compose=True).notes
-    assert note.startswith("shop: WORD in shop/.env loses the word after its `$`")
+    (cut,) = refusals(tmp_path, files)
+    assert "WORD in shop/.env would lose the word after its `$`" in cut
     (problem,) = refusals(tmp_path, {".env": "WORD=first${private"}, compose=True)
     assert "single quotes" in problem
-    assert "private" not in note + problem
+    assert "private" not in cut + problem
 
 
 def test_a_name_from_dotenv_is_refused_because_the_state_would_show_it(tmp_path: Path) -> None:
@@ -157,7 +158,7 @@ def test_an_included_file_must_be_on_this_machine(tmp_path: Path) -> None:
 
 
 def test_a_machine_without_compose_is_told_to_install_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(project, "find_compose", lambda: None)
+    monkeypatch.setattr(reading, "find_compose", lambda: None)
     (problem,) = refusals(tmp_path, DOTENV, compose=True)
     assert problem.startswith("clusters.blue.stacks.shop.compose: needs Docker Compose on this machine")
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from metalswarm.compose.source import read_source
+from metalswarm.compose.source import StackFiles
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import DockerStackSpec
 
@@ -61,7 +61,7 @@ def refusals(folder, content, **settings):
     (folder / "stack.yml").write_text(content)
     problems = Problems()
     spec = DockerStackSpec(("stack.yml",), **settings)
-    assert read_source("shop", spec, folder, {"db": "geheim"}, problems, ("stacks", "shop")) is None
+    assert StackFiles(spec, folder, {"db": "geheim"}, ("stacks", "shop")).source("shop", problems) is None
     return problems.lines
 
 
@@ -86,7 +86,7 @@ def test_a_secret_that_no_service_would_get(tmp_path):
 
 def test_a_missing_compose_file_has_the_path_in_the_settings(tmp_path):
     problems = Problems()
-    read_source("shop", DockerStackSpec(("gone.yml",)), tmp_path, {}, problems, ("stacks", "shop"))
+    StackFiles(DockerStackSpec(("gone.yml",)), tmp_path, {}, ("stacks", "shop")).source("shop", problems)
     assert problems.lines == [
         "stacks.shop.files[0] = gone.yml: cannot be read (No such file or directory); "
         "allowed: a path relative to the project's directory"

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from metalswarm.compose.normal_form import has_docker, normalise_here
-from metalswarm.compose.source import Source, read_source
+from metalswarm.compose.source import Source, StackFiles
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import DockerStackSpec
 
@@ -23,7 +23,7 @@ def read(folder: Path, files: dict[str, str | bytes], compose=("stack.yml",), **
         file.write_bytes(content.encode() if isinstance(content, str) else content)
     problems = Problems()
     values = {"db": "geheim-123"}
-    source = read_source("shop", DockerStackSpec(tuple(compose), **settings), folder, values, problems)
+    source = StackFiles(DockerStackSpec(tuple(compose), **settings), folder, values).source("shop", problems)
     problems.raise_if_any()
     assert source is not None
     return source

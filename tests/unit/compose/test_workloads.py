@@ -10,7 +10,7 @@ import yaml
 
 from metalswarm.compose.deployment import deployment_of
 from metalswarm.compose.normal_form import has_docker, normalise_here
-from metalswarm.compose.source import Source, read_source
+from metalswarm.compose.source import Source, StackFiles
 from metalswarm.compose.stacks import read_sources
 from metalswarm.errors import SettingsError
 from metalswarm.settings.load import load_fleet
@@ -208,7 +208,7 @@ services:
     (tmp_path / "page.txt").write_text("hello")
     (tmp_path / "shop.yml").write_text(compose)
     problems = Problems()
-    moved = read_source("workloads", DockerStackSpec(("shop.yml",)), tmp_path, {}, problems)
+    moved = StackFiles(DockerStackSpec(("shop.yml",)), tmp_path, {}).source("workloads", problems)
     assert moved is not None, problems.lines
     before = translate(tmp_path, workloads)
     assert deployment_of(moved, normalise_here(moved), SEED) == deployment_of(before, normalise_here(before), SEED)

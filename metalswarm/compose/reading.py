@@ -1,0 +1,81 @@
+"""The choice of the program that reads a Docker stack's files."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Sequence
+from dataclasses import replace
+
+from metalswarm.compose.file_differences import Difference, find_differences
+from metalswarm.compose.meaning import ReadAs
+from metalswarm.compose.projects.program import GET_COMPOSE, find_compose
+from metalswarm.compose.projects.project import Workspace, read_project
+from metalswarm.compose.source import Source, StackFiles
+from metalswarm.compose.translating.adaptation import adaptable_parts
+from metalswarm.compose.translating.project_notes import default_passwords
+from metalswarm.paths import is_file
+from metalswarm.settings.problems import Path as Place
+from metalswarm.settings.problems import Problems
+from metalswarm.settings.spec import DockerStackSpec
+
+__all__ = ["read_stack"]
+
+_SEARCH = threading.Lock()
+
+
+def read_stack(
+    name: str, spec: DockerStackSpec, workspace: Workspace, problems: Problems, place: Place = ()
+) -> Source | None:
+    """Read the files of a Docker stack. Return None after adding a problem.
+
+    :param place: path of the stack in the settings.
+    """
+    keys = [key for key in ("compose", "one_host", "build", "builder") if getattr(spec, key)]
+    if keys and spec.compose is not False:
+        if not _has_compose():
+            problems.add((*place, keys[0]), f"needs Docker Compose on this machine, but no engine; {GET_COMPOSE}")
+            return None
+        return read_project(name, spec, workspace, problems, place)
+    files = StackFiles(spec, workspace.root, workspace.values, place)
+    differences = find_differences(files, has_proxy=workspace.has_proxy)
+    if spec.compose is False:
+        for key in keys:
+            files.problems.add((*place, key), "needs the translation of the files", "a stack without `compose: false`")
+        _refuse_harm(differences, files.problems)
+        return files.source(name, problems)
+    if not differences:
+        return _read_same(name, files, workspace, problems)
+    if not _has_compose():
+        problems.lines += [f"{_place_of(one)}: {one.what}, which needs Docker Compose" for one in differences]
+        problems.add(place, f"needs Docker Compose on this machine, but no engine; {GET_COMPOSE}")
+        return None
+    return read_project(name, spec, workspace, problems, place)
+
+
+def _has_compose() -> bool:
+    with _SEARCH:  # otherwise each thread would start Compose to test it
+        return find_compose() is not None
+
+
+def _place_of(difference: Difference) -> str:
+    return f"{difference.file}: line {difference.line}" if difference.line else difference.file
+
+
+def _refuse_harm(differences: Sequence[Difference], problems: Problems) -> None:
+    problems.lines += [
+        f"{_place_of(one)}: {one.what}, which {one.harm} with `compose: false`; allowed: {one.cure}, or a stack "
+        "without that key"
+        for one in differences
+        if one.harm
+    ]
+
+
+def _read_same(name: str, files: StackFiles, workspace: Workspace, problems: Problems) -> Source | None:
+    if (source := files.source(name, problems)) is None:
+        return None
+    documents = [*files.documents.values()]
+    missing = "" if is_file(workspace.root / files.dotenv_path) else files.dotenv_path
+    faults = tuple(default_passwords(documents, files.environment, missing)) if missing else ()
+    return replace(
+        source, read_as=ReadAs.SAME, adaptable=adaptable_parts(documents), missing_dotenv=missing, faults=faults
+    )
