@@ -13,7 +13,6 @@ config:
     clusters:
       staging:
         managers: [s1-01, s1-02, s1-03] # also Consul servers
-        consul: {datacenter: staging}
         swarm: {address_pool: 172.30.0.0/16}
     pools:
       all: {cluster: staging, hosts: [s1-01, s1-02, s1-03], generation: 1, on_destroy: off}

@@ -9,15 +9,13 @@ from typing import Any
 import pulumi
 from pulumi.dynamic import DiffResult, Resource
 
-from metalswarm.docker.open_files import LOW_LIMIT, RAISE_LIMIT, may_drop
-from metalswarm.docker.spec import ACCEPTS_HOSTS, REFUSE_HOSTS, EngineSpec, moved_data
+from metalswarm.docker.spec import ACCEPTS_HOSTS, EngineSpec, moved_data
 from metalswarm.docker.store import hidden_images, store_left_by
 from metalswarm.errors import PlanRefused
 from metalswarm.paths import path_exists
 from metalswarm.pki.renewal import ENGINE_RENEW_DAYS, is_due
 from metalswarm.providers.features import FeatureResource
 from metalswarm.providers.properties import pinned_access, spec_of
-from metalswarm.providers.resource import HostResource
 from metalswarm.runtime.provider.process import process
 
 __all__ = ["DockerEngine"]
@@ -28,8 +26,6 @@ class DockerEngineProvider(FeatureResource):
     starts_with_host = True
     # Another authority means another cluster. The node must leave the old cluster before its engine stops.
     replaces = ("parent_id", "authority")
-    # The setting changes only an engine whose output `refuses_hosts` is not true.
-    quiet = (*HostResource.quiet, "refuse_host_certificates")
     disruptive = frozenset(
         {"access", "ca", "daemon", "edited", "lost_rules", "package", "refuses_hosts", "renewal_due", "version"}
         | {"floating", "reconfigured"}
@@ -55,7 +51,7 @@ class DockerEngineProvider(FeatureResource):
             "not_after": report.not_after,
             "running": True,
             "renewal_due": False,
-            "refuses_hosts": not report.accepts_hosts,
+            "refuses_hosts": True,
         }
 
     def refresh(self, props: dict[str, Any]) -> dict[str, Any]:
@@ -72,22 +68,14 @@ class DockerEngineProvider(FeatureResource):
         for name in ("lost_rules", "edited", "no_forwarding", "runtime_exposed", "reconfigured"):
             if getattr(seen, name) or name in props:
                 live[name] = getattr(seen, name)
-        if "refuses_hosts" in props:
-            live["refuses_hosts"] = not seen.accepts_hosts
+        live["refuses_hosts"] = not seen.accepts_hosts
         return live | super().refresh(props)
 
     def diff(self, id_: str, olds: dict[str, Any], news: dict[str, Any]) -> DiffResult:
         seen, spec = self._full(olds), self._full(news)
-        if _accepts_hosts(seen, spec):
-            if not spec["refuse_host_certificates"]:
-                process.say_once(
-                    "host certificates",
-                    f"a Docker Engine of release 0.3 or earlier {ACCEPTS_HOSTS}; `metalswarm status` names the hosts\n"
-                    f"  next: {REFUSE_HOSTS}. These engines then restart in turn",
-                )
-            elif spec.get("hold"):
-                line = f"{spec['host']}: until its hold ends, Docker Engine {ACCEPTS_HOSTS}"
-                process.say_once(line, line)
+        if spec.get("hold") and _accepts_hosts(seen, spec):
+            line = f"{spec['host']}: until its hold ends, Docker Engine {ACCEPTS_HOSTS}"
+            process.say_once(line, line)
         return super().diff(id_, olds, news)
 
     def drift(self, olds: dict[str, Any], news: dict[str, Any]) -> tuple[str, ...]:
@@ -99,7 +87,7 @@ class DockerEngineProvider(FeatureResource):
         changed = tuple(
             name for name in ("lost_rules", "edited", "runtime_exposed") if olds.get(name) and not news.get("keep")
         )
-        closes = ("refuses_hosts",) if news.get("refuse_host_certificates") and _accepts_hosts(olds, news) else ()
+        closes = ("refuses_hosts",) if _accepts_hosts(olds, news) else ()
         mark = process.data(str(news["owner"])).reconfigured(str(news["host"]))
         ahead = ("reconfigured",) if olds.get("reconfigured") or path_exists(mark) else ()
         return (*stopped, *undone, *renewal, *changed, *closes, *ahead, *super().drift(olds, news))
@@ -119,13 +107,6 @@ class DockerEngineProvider(FeatureResource):
             )
         if store := store_left_by(old, new, version):
             raise hidden_images(news["host"], store)
-        upgrades = any(olds.get(key) != news.get(key) for key in ("package", "version"))
-        if upgrades and may_drop(version, news.get("version") or "*", new):
-            process.say_once(
-                "open files",
-                f"with Docker Engine 29 or later, containers can open only {LOW_LIMIT} files unless they raise their "
-                f"limit\n  next: {RAISE_LIMIT}",
-            )
         return {}
 
     def delete_remote(self, props: dict[str, Any]) -> None:

@@ -135,7 +135,7 @@ class StackSecrets(dict[str, tuple[str, str]]):
         normalise = partial(normalise_here, outputs=outputs) if has_docker() else None
         prepared = prepare_stacks(fleet, cluster.id, Path.cwd(), values, normalise=normalise, outputs=outputs)
         found.stacks, found.plan = prepared.digests(seed), prepared.plan(seed)
-        found.notes = (*prepared.notes, *prepared.unguarded)
+        found.notes = prepared.notes
         found.has_schedules = any(map(has_schedules, prepared.sources))
         found.logins = digest_logins(fleet.registries, credentials)
         return found

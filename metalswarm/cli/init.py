@@ -43,8 +43,7 @@ app = typer.Typer()
 _ASKED = 3
 _INVENTORY_NOTES = {"defaults": "`protocol: auto` uses Redfish if a BMC answers it, otherwise IPMI."}
 _STACK_NOTES = {
-    "docker": "The log driver `local` keeps at most 100 MB of logs for each container.",
-    "clusters": "The datacenter and the address pool cannot be changed later.",
+    "clusters": "The address pool cannot be changed later.",
     "pools": "These servers keep their systems. `generation: 1` installs them and ERASES THEIR DISKS.",
 }
 

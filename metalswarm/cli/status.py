@@ -15,10 +15,9 @@ from rich.text import Text
 
 from metalswarm.advice import naming_stack
 from metalswarm.cli.interrupt import begin_run
-from metalswarm.commands.status.host_certificates import accepting_hosts, expiring_hosts
+from metalswarm.commands.status.host_certificates import expiring_hosts
 from metalswarm.commands.status.report import LAYERS, NOT_ASKED, Check, FleetStatus, unknown_health
 from metalswarm.commands.status.stacks import StackStatus
-from metalswarm.docker.spec import ACCEPTS_HOSTS
 from metalswarm.errors import InputError
 from metalswarm.local.local_files import is_locked
 from metalswarm.settings.validate import known_names, natural
@@ -161,11 +160,6 @@ def _print(found: FleetStatus) -> None:
             console.print(f"{name}: on hold: {host.hold}", soft_wrap=True)
     for line in unknown_health({name: host.hardware for name, host in hosts}):
         console.print(line, soft_wrap=True)
-    if accepting := accepting_hosts(found.hosts):
-        # With its cure, because the next step may be that of a fault.
-        cure = found.hosts[accepting[0]].engine.next_step
-        told = "" if cure in found.next_step else f"; {cure}"
-        console.print(f"warning: {', '.join(accepting)}: Docker Engine {ACCEPTS_HOSTS}{told}", soft_wrap=True)
     for (what, cure), names in expiring_hosts(found.hosts).items():
         step = naming_stack(cure, found.stack) if found.stack else cure
         told = "" if found.updating or step in found.next_step else f"; {step}"

@@ -57,12 +57,12 @@ def validate(
         error, prepared = (file.error, {}) if file.fleet is None else _check_compose_files(file.fleet, file.root)
         failed = failed or error is not None
         _echo(f"{file.path}: {error or file.says}", err=show or error is not None)
-        for note in (note for stacks in prepared.values() for note in (*stacks.notes, *stacks.unguarded)):
+        for note in (note for stacks in prepared.values() for note in stacks.notes):
             _echo(f"  {note}", err=show)
         for cluster, stacks in prepared.items() if show else ():
             for source in stacks.sources:
                 text = yaml.safe_dump(
-                    shown_document(source, stacks.as_new(source.name)), sort_keys=False, allow_unicode=True
+                    shown_document(source, stacks.normal[source.name]), sort_keys=False, allow_unicode=True
                 )
                 _echo(f"---\n# Docker stack {source.name} of cluster {cluster}\n{text}", nl=False)
     for claim in claims:

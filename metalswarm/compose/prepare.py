@@ -16,9 +16,8 @@ from metalswarm.compose.previews.notes import find_notes
 from metalswarm.compose.previews.plan import plan_stack
 from metalswarm.compose.previews.sites import plan_sites
 from metalswarm.compose.previews.unasked import reading_facts
-from metalswarm.compose.services.late_defaults import LateDefaults, find_late_defaults, with_defaults
 from metalswarm.compose.services.routes import with_routes
-from metalswarm.compose.services.safe_updates import warn_of_unguarded, with_safe_updates
+from metalswarm.compose.services.safe_updates import start_interval, with_request_defaults, with_safe_updates
 from metalswarm.compose.services.schedules import with_idle_jobs
 from metalswarm.compose.source import Source
 from metalswarm.compose.stacks import read_sources
@@ -37,23 +36,13 @@ class Prepared:
 
     :ivar normal: result of `docker stack config` by stack; empty if it was not asked.
     :ivar notes: lines about what Swarm ignores. Each begins with the name of its stack.
-    :ivar unguarded: such lines about services that need the key `safe_updates`.
-    :ivar late_defaults: by the name of each service in Docker. `normal` lacks them.
+    :ivar default_start_intervals: services whose `start_interval` is the default, by their names in Docker.
     """
 
     sources: tuple[Source, ...] = ()
     normal: Mapping[str, Mapping[str, Any]] = field(default_factory=dict, repr=False)
     notes: tuple[str, ...] = ()
-    unguarded: tuple[str, ...] = ()
-    late_defaults: Mapping[str, LateDefaults] = field(default_factory=dict)
-
-    def as_new(self, stack: str) -> dict[str, Any]:
-        """Return the normal form of a stack with the late defaults, which a new service gets at once."""
-        services = {
-            name: with_defaults(service, self.late_defaults[f"{stack}_{name}"].wanted)
-            for name, service in (self.normal[stack].get("services") or {}).items()
-        }
-        return {**self.normal[stack], "services": services}
+    default_start_intervals: frozenset[str] = frozenset()
 
     def digests(self, seed: bytes) -> dict[str, str]:
         """Return a text for each stack that differs if anything of the stack does. It is the same on every machine."""
@@ -109,25 +98,22 @@ def prepare_stacks(
         one.name: with_consul(one.name, one.consul, normal[one.name]) for one in sources if one.consul and normal
     }
     shown = tuple(_masked(note, sources) for note in (*notes, *unplaced))
-    return _guarded(Prepared(sources, normal, shown), fleet.clusters[cluster].name)
+    return _with_defaults(Prepared(sources, normal, shown))
 
 
-def _guarded(prepared: Prepared, cluster: str) -> Prepared:
-    """Apply the key `safe_updates`, or warn that it is not set. Find the late defaults, which depend on it."""
-    normal, warnings = dict(prepared.normal), list[str]()
-    for source in prepared.sources:
-        if source.name in normal and source.safe_updates:
-            normal[source.name] = with_safe_updates(source.name, normal[source.name])
-        elif source.name in normal and source.safe_updates is None:
-            warnings += warn_of_unguarded(cluster, source.name, normal[source.name])
-    late_defaults = {
-        f"{source.name}_{name}": find_late_defaults(
-            written, normal[source.name]["services"][name], safe_updates=bool(source.safe_updates)
-        )
-        for source in prepared.sources
-        for name, written in (prepared.normal.get(source.name, {}).get("services") or {}).items()
+def _with_defaults(prepared: Prepared) -> Prepared:
+    safe = {source.name for source in prepared.sources if source.safe_updates}
+    normal = {
+        stack: with_request_defaults(with_safe_updates(stack, written) if stack in safe else written)
+        for stack, written in prepared.normal.items()
     }
-    return replace(prepared, normal=normal, unguarded=tuple(warnings), late_defaults=late_defaults)
+    defaulted = frozenset(
+        f"{stack}_{name}"
+        for stack, written in prepared.normal.items()
+        for name, service in (written.get("services") or {}).items()
+        if start_interval(service) != start_interval(normal[stack]["services"][name])
+    )
+    return replace(prepared, normal=normal, default_start_intervals=defaulted)
 
 
 def _normal_forms(

@@ -95,7 +95,7 @@ class Source:
     adaptable: tuple[str, ...] = ()
     awaited: frozenset[str] = frozenset()
     depends: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    safe_updates: bool | None = False
+    safe_updates: bool = False
     is_proxied: bool = False
     used_dotenv: str = ""
     missing_dotenv: str = ""
@@ -114,8 +114,8 @@ class Source:
             "environment": dict(self.environment),
             "secrets": dict(self.secrets),
             **({"mtu": self.mtu} if self.mtu else {}),
-            **({"safe_updates": True} if self.safe_updates else {}),
             **({"adapted": True} if self.adaptable else {}),
+            "update_defaults": self.safe_updates,
             **({"https": True} if self.is_proxied else {}),
             **({"consul": [self.consul.services, self.consul.variables(self.name)]} if self.consul else {}),
         }

@@ -83,6 +83,6 @@ def _in_cluster(source: Source, fleet: Fleet, cluster: ClusterSpec, values: Mapp
         consul=consul,
         secrets={**source.secrets, **consul.secrets} if consul else source.secrets,
         mtu=cluster.swarm.mtu or 0,
-        safe_updates=False if is_generated else cluster.safe_updates,
+        safe_updates=cluster.safe_updates and not is_generated,
         is_proxied=bool(cluster.https) and may_have_routes(source),
     )

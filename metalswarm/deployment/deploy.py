@@ -24,7 +24,6 @@ from metalswarm.deployment.drift import CLOSED_PORT, FAILED_UPDATE, UNLISTED_TAS
 from metalswarm.deployment.failure import explain_failures
 from metalswarm.deployment.gate import Gate
 from metalswarm.deployment.ingress import closed_services
-from metalswarm.deployment.late_defaults import with_late_defaults
 from metalswarm.deployment.manager import newest_manager
 from metalswarm.deployment.minimum import recreated_with_minimum
 from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of
@@ -32,6 +31,7 @@ from metalswarm.deployment.paused import diagnosed, version_of, with_versions
 from metalswarm.deployment.plan import StackPlan, plan_stacks
 from metalswarm.deployment.record import Scope
 from metalswarm.deployment.release import Release, plan_releases
+from metalswarm.deployment.start_interval import with_supported_start_intervals
 from metalswarm.deployment.steps import Step, Steps
 from metalswarm.deployment.stopped import blames_version, retry_command
 from metalswarm.deployment.turn import Turn
@@ -202,7 +202,9 @@ def _plan(
         if mtu := detected_mtu(api):
             # A network that has an MTU from the settings or from its file keeps it.
             wanted = [replace(stack, document=with_mtu(stack.document, mtu)) for stack in wanted]
-        wanted = with_late_defaults(wanted, prepared.late_defaults, contents.services, api.nodes(), scope.restarts)
+        wanted = with_supported_start_intervals(
+            wanted, prepared.default_start_intervals, contents.services, api.nodes(), scope.restarts
+        )
         plan = plan_stacks(wanted, contents, ctx.fleet.owner, manager=api.host, deployed=scope.recorded)
     if refused := [*plan.refused, *recreated_with_minimum(plan)]:
         raise PlanRefused(

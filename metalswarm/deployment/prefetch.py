@@ -1,11 +1,11 @@
-"""Images for the services that a deployment stops completely before their new tasks start."""
+"""Images for the services whose tasks a deployment replaces all at once."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
 
 from metalswarm.compose.deployment import Deployment
-from metalswarm.compose.services.volumes import bound_volumes, consumers_in, with_volumes
+from metalswarm.compose.services.volumes import bound_volumes, with_volumes
 from metalswarm.context import Context
 from metalswarm.deployment.objects import Entry, name_of, ports_of
 from metalswarm.docker.image import full_name
@@ -50,19 +50,18 @@ def images_before_deployment(
 def interrupted(
     stacks: Sequence[Deployment], services: Sequence[Entry], also: Collection[str] = ()
 ) -> Iterator[tuple[Entry, bool]]:
-    """Yield the services that lose all tasks at once for a new image or place, with that image and those constraints.
+    """Yield the services that replace all tasks at once for a new image or place, with that image and constraints.
 
     The flag tells whether the image is new. Any other update stops at its first failure, and old tasks keep running.
+    The order does not count: Swarm stops a task that a new constraint excludes even with `start-first`.
     """
     wanted = {f"{one.name}_{name}": new for one in stacks for name, new in (one.document.get("services") or {}).items()}
-    exclusive = _with_exclusive_volumes(stacks)
     for entry in services:
         if (new := wanted.get(name_of(entry))) is None:
             continue
         old, template, deploy = service_of(entry), entry["Spec"]["TaskTemplate"], new.get("deploy") or {}
         bound = bound_volumes(old.constraints)
-        starts_first = _starts_first(deploy.get("update_config") or {}, bound, is_exclusive=old.name in exclusive)
-        if (starts_first or not _stops_at_once(old.replicas, deploy)) and old.name not in also:
+        if not _stops_at_once(old.replicas, deploy) and old.name not in also:
             continue
         volumes = _still_bound(bound, deploy)
         constraints = with_volumes((deploy.get("placement") or {}).get("constraints") or (), volumes)
@@ -104,12 +103,3 @@ def heirs_of_ports(stacks: Sequence[Deployment], services: Sequence[Entry]) -> I
 def _still_bound(volumes: Collection[str], deploy: Entry) -> Collection[str]:
     """Return the volumes that keep a service on their host after its deployment. Several replicas are not bound."""
     return volumes if int(deploy.get("replicas", 1)) <= 1 else ()
-
-
-def _with_exclusive_volumes(stacks: Sequence[Deployment]) -> set[str]:
-    return {user.name for stack in stacks for user in consumers_in(stack.name, stack.document) if user.exclusive}
-
-
-def _starts_first(update: Entry, bound: Collection[str], *, is_exclusive: bool) -> bool:
-    """Return True if a service's order is `start-first`, and its binding does not override that."""
-    return update.get("order") == "start-first" and not (bound and is_exclusive)

@@ -125,7 +125,14 @@ def foreign_keys(found: str | None, written: str | None, wanted: str) -> list[st
         return ["(the file is not JSON)"]
     if not isinstance(present, dict):
         return ["(the file is not a JSON object)"]
-    return sorted(key for key, value in present.items() if key not in to_be or to_be[key] != value)
+    return sorted(key for key, value in present.items() if key not in to_be or not _contains(to_be[key], value))
+
+
+def _contains(wanted: Any, present: Any) -> bool:
+    """Return True if a value stays. Defaults may be added to a map."""
+    if isinstance(wanted, dict) and isinstance(present, dict):
+        return present.items() <= wanted.items()
+    return bool(wanted == present)
 
 
 def listening_drop_in(fragment: str, *, host: str, address: str) -> str:

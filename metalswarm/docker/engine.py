@@ -50,7 +50,7 @@ from metalswarm.host.service import (
     stop,
 )
 from metalswarm.machine.observe import is_off
-from metalswarm.pki.authority import BOTH, Authority, trusted, trusted_for_users
+from metalswarm.pki.authority import BOTH, Authority, trusted_for_users
 from metalswarm.pki.certificates import CertificateResult, ensure_host_certificate, remove_host_certificate
 from metalswarm.settings.access import with_port
 from metalswarm.ssh.session import File, Ssh
@@ -66,7 +66,7 @@ class Started:
     They are stored on the host after a successful start. After an interrupted run, the next run compares them and
     restarts the engine if they differ.
 
-    :ivar refuses_hosts: the engine refuses the certificates of hosts. This alone is no reason for a restart.
+    :ivar refuses_hosts: the engine refuses the certificates of hosts.
     :ivar ahead: see :class:`EngineSpec`. It lets a refresh on any workstation find the change.
     """
 
@@ -75,7 +75,7 @@ class Started:
     unit: str
     certificate: str
     authority: str
-    refuses_hosts: bool = False
+    refuses_hosts: bool = True
     ahead: bool = False
 
     @classmethod
@@ -127,7 +127,7 @@ def ensure_engine(ctx: Context, spec: EngineSpec, *, disrupt: Disrupt = at_once)
     """Install, pin, configure and start the engine, with mutual TLS on its port.
 
     Idempotent. The engine restarts only if its package, configuration, unit or certificate changed since its last
-    start. One that accepts the certificates of hosts refuses them from its next start, which the spec can ask for.
+    start, or if it accepts the certificates of hosts.
 
     :param disrupt: entered before a running engine is replaced or restarted.
     :raises HostError: a step failed on the host, or the engine's data is gone.
@@ -232,10 +232,9 @@ def _configured(
     before, authorities, *files = map(
         as_text, ssh.read_all(paths.STARTED, AUTHORITIES, paths.DAEMON_JSON, f"{UNIT_FOLDER}/{paths.DROP_IN}")
     )
-    accepted = accepts_hosts(before, authorities)
-    # Both include the next CA. An engine reads CAs only at its start, so a rotation then needs one restart.
-    for_all, for_users = (bundle(seed, spec.authority_name, spec.ca) for bundle in (trusted, trusted_for_users))
-    certificate, tls_files = _certificate(ssh, spec, authority, for_all if accepted else for_users, deadline)
+    # They include the next CA. An engine reads CAs only at its start, so a rotation then needs one restart.
+    for_users = trusted_for_users(seed, spec.authority_name, spec.ca)
+    certificate, tls_files = _certificate(ssh, spec, authority, for_users, deadline)
     now = Started.of(
         package=package,
         configuration=configuration,
@@ -249,10 +248,9 @@ def _configured(
     if not reasons and working.serves and find_lost_rules(ssh):
         reasons = ("its firewall rules were removed",)
     repairs = bool(reasons) and not restart_reasons(before, now)
-    closes = accepted and (bool(reasons) or spec.refuse_host_certificates or not working.serves)
-    if closes:
+    if accepts_hosts(before, authorities):
         reasons = (*reasons, "it accepts the certificates of hosts")
-    now = replace(now, refuses_hosts=closes or not accepted, ahead=spec.ahead and (bool(reasons) or is_ahead(before)))
+    now = replace(now, ahead=spec.ahead and (bool(reasons) or is_ahead(before)))
     if reasons:
         # Before the files are written: a restart during this wait must still use the old ones.
         why = f"engine restart: {', '.join(reasons)}"
@@ -261,8 +259,6 @@ def _configured(
     if drifted and before is not None:
         ssh.remove(paths.STARTED)
     written = [File(paths.WRITTEN, configuration, 0o600), File(paths.DAEMON_JSON, configuration, 0o644)]
-    if closes:
-        written.append(File(AUTHORITIES, for_users, 0o644))
     ensure_units(ssh, {paths.DROP_IN: unit}, written)
     if reasons:
         run.progress(f"{spec.host}: starting Docker Engine: {', '.join(reasons)}")
@@ -280,7 +276,7 @@ def _configured(
     data = data_folder(ssh, spec.data_root).path
     ensure_active(ssh, paths.UNIT, deadline=deadline, restarted=bool(reasons), data=data)
     version = _answering(ssh, deadline)
-    check_tls(ssh, TLS_PORT, authority=authority, deadline=deadline, refuses_hosts=now.refuses_hosts)
+    check_tls(ssh, TLS_PORT, authority=authority, deadline=deadline, refuses_hosts=True)
     ssh.write(paths.STARTED, now.to_json(), mode=0o600)
     if not spec.ahead:
         ssh.remove(paths.RECONFIGURED)
@@ -292,7 +288,6 @@ def _configured(
         authority=authority.fingerprint,
         endpoint=f"tcp://{with_port(spec.access.own_address, TLS_PORT)}",
         restarted=reasons,
-        accepts_hosts=not now.refuses_hosts,
     )
 
 
@@ -320,8 +315,7 @@ def _kept(ctx: Context, ssh: Ssh, spec: EngineSpec) -> EngineResult:
     if not unit.up:
         ctx.run.progress(f"{host}: starting the kept engine, which was stopped")
         start(ssh, paths.UNIT, deadline=deadline, data=data_folder(ssh, spec.data_root).path)
-    accepted = accepts_hosts(*map(as_text, ssh.read_all(paths.STARTED, AUTHORITIES)))
-    return EngineResult(_answering(ssh, deadline), "", "", "", "", "", accepts_hosts=accepted)
+    return EngineResult(_answering(ssh, deadline), "", "", "", "", "")
 
 
 def _certificate(

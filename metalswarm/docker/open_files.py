@@ -5,15 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from metalswarm.docker.store import major_version, may_reach
-
-__all__ = ["LOW_LIMIT", "RAISE_LIMIT", "capped", "configured_limit", "may_drop"]
+__all__ = ["LOW_LIMIT", "RAISE_LIMIT", "capped", "configured_limit"]
 
 LOW_LIMIT = 1024
 RAISE_LIMIT = (
     "set `docker.daemon.default-ulimits: {nofile: {Name: nofile, Soft: 1048576, Hard: 1048576}}` in the stack file"
 )
-_FIRST_LOW_VERSION = 29
 
 
 def configured_limit(daemon: Mapping[str, Any]) -> int | None:
@@ -29,10 +26,3 @@ def capped(daemon: Mapping[str, Any], highest: int) -> dict[str, Any]:
     ulimits = daemon["default-ulimits"]
     excess = [key for key, value in ulimits["nofile"].items() if isinstance(value, int) and value > highest]
     return {**daemon, "default-ulimits": {**ulimits, "nofile": {**ulimits["nofile"], **dict.fromkeys(excess, highest)}}}
-
-
-def may_drop(running: str, wanted: str, daemon: Mapping[str, Any]) -> bool:
-    """Return True if an upgrade from the version `running` to the pattern `wanted` may lower the limit."""
-    if configured_limit(daemon) is not None or not 0 < major_version(running) < _FIRST_LOW_VERSION:
-        return False
-    return may_reach(wanted, _FIRST_LOW_VERSION)

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
+from metalswarm.docker.limits import with_limits
 from metalswarm.pki.renewal import ENGINE_RENEW_DAYS, is_due
 from metalswarm.settings.access import Access
 from metalswarm.settings.codec import LOCAL
@@ -18,7 +19,6 @@ __all__ = [
     "ACCEPTS_HOSTS",
     "FLEET",
     "PROXY_BOOLEANS",
-    "REFUSE_HOSTS",
     "RENEW_BEFORE_DAYS",
     "TLS_PORT",
     "EngineResult",
@@ -42,13 +42,14 @@ FLEET = "fleet"
 
 ACCEPTS_HOSTS = "accepts the certificates of other hosts, which gives each of them root access"
 """What is wrong with an engine that release 0.3 or earlier has started."""
-REFUSE_HOSTS = "set `docker.refuse_host_certificates: true` in the stack file"
-"""The edit that restarts such engines."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class EngineSpec(DockerSpec):
     """Inputs of `DockerEngine`: the settings of `docker`, with the host's own keys for daemon.json, and these.
+
+    Inputs that equal the default of their field are not stored. So the built-in limits are no defaults here, or an
+    engine that was stored without them would seem to have them.
 
     :ivar authority: cluster whose CA signs the certificate; empty for a host without a cluster.
     :ivar ca: rotation number of that CA.
@@ -63,6 +64,7 @@ class EngineSpec(DockerSpec):
     authority: str
     ca: int = 1
     keep: bool = False
+    keep_images: int | None = None
     floating: str = ""
     known: bool = field(default=False, metadata=LOCAL)
     ahead: bool = field(default=False, metadata=LOCAL)
@@ -72,13 +74,15 @@ class EngineSpec(DockerSpec):
         """Return the spec of a host in a pool."""
         wanted = fleet.hosts[host]
         floating = wanted.features.get("floating", {})
+        keep, daemon = wanted.engine is EngineRule.KEEP, {**fleet.docker.daemon, **wanted.daemon}
+        own = {"daemon": daemon, "keep_images": None} if keep else {"daemon": with_limits(daemon)}
         return cls(
             host=host,
             access=wanted.access,
             authority=wanted.cluster or "",
-            **{**vars(fleet.docker), "daemon": {**fleet.docker.daemon, **wanted.daemon}},
+            **{**vars(fleet.docker), **own},
             ca=fleet.clusters[wanted.cluster].identity.ca if wanted.cluster else rotation_number(1, fleet.seed_number),
-            keep=wanted.engine is EngineRule.KEEP,
+            keep=keep,
             floating=floating["address"] if floating.get("api") else "",
         )
 
@@ -106,7 +110,7 @@ def moved_data(old: Mapping[str, Any], new: Mapping[str, Any]) -> list[str]:
 class EngineResult:
     """Running engine.
 
-    With `keep`, all fields except `version` and `accepts_hosts` are empty.
+    With `keep`, all fields except `version` are empty.
 
     :ivar version: reported by the engine.
     :ivar package_version: of the engine's package.
@@ -115,7 +119,6 @@ class EngineResult:
     :ivar authority: SHA-256 of the CA certificate, 64 hex digits.
     :ivar endpoint: URL for clients with a certificate of the same CA.
     :ivar restarted: reasons for a restart by this call; empty without a restart.
-    :ivar accepts_hosts: see :data:`ACCEPTS_HOSTS`.
     """
 
     version: str
@@ -125,7 +128,6 @@ class EngineResult:
     authority: str
     endpoint: str
     restarted: tuple[str, ...] = ()
-    accepts_hosts: bool = False
 
 
 @dataclass(frozen=True)

@@ -268,7 +268,7 @@ class ClusterSpec:
     backup: BackupSpec = field(default=BackupSpec())
     workloads: Mapping[str, Any] = field(default_factory=dict, metadata=LOCAL)
     stacks: Mapping[str, DockerStackSpec] = field(default_factory=dict, metadata=LOCAL)
-    safe_updates: bool | None = field(default=None, kw_only=True, metadata=LOCAL)
+    safe_updates: bool = field(default=True, kw_only=True, metadata=LOCAL)
     https: HttpsSpec | None = field(default=None, kw_only=True, metadata=LOCAL)
     private_network: PrivateNetwork | None = field(default=None, kw_only=True, metadata=LOCAL)
 

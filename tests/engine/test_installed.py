@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.engine.project import Project
-from tests.engine.test_released import RELEASES, assert_only_new_scripts, copy_settings, secrets_of
+from tests.engine.test_released import RELEASES, assert_upgrade, copy_settings, secrets_of
 from tests.package import build, copy_sources, install, make_environment
 
 pytestmark = pytest.mark.engine
@@ -91,7 +91,7 @@ def test_pulumi_install_makes_the_environment_of_a_clone(team: Project) -> None:
 
 
 @pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name)
-def test_the_move_from_a_checkout_and_an_upgrade_change_only_scripts(team: Project, release: Path) -> None:
+def test_the_move_from_a_checkout_and_an_upgrade_change_nothing_else(team: Project, release: Path) -> None:
     team.environment |= secrets_of(release)
     metalswarm(team, "init", "n1=127.0.9.1,bmc=none")
     copy_settings(release, team.folder)
@@ -101,7 +101,7 @@ def test_the_move_from_a_checkout_and_an_upgrade_change_only_scripts(team: Proje
     for version in (OLDER, NEWER):
         use_version(team.folder, version)
         assert metalswarm(team, "--version") == f"metalswarm {version}\n"
-        assert_only_new_scripts(team.preview().expect())
+        assert_upgrade(team.preview().expect(), release.name)
 
 
 def test_errors_name_only_commands_that_a_team_has(team: Project) -> None:

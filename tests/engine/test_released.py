@@ -1,18 +1,19 @@
 """State, settings and program of released versions, with today's code.
 
 Each folder of tests/released is a release: the demo's stack as `pulumi stack export` gave it, and its settings.
+tests/golden/upgrades has the previews. After a change, rewrite them with `UPDATE_GOLDEN=1`, and read the diff.
 """
 
 from __future__ import annotations
 
+import os
 import re
 import shutil
 from pathlib import Path
 
 import pytest
 
-from metalswarm.features.plan import FEATURES
-from tests.engine.project import CHECKOUT
+from tests.engine.project import CHECKOUT, Outcome
 
 RELEASES = sorted((CHECKOUT / "tests" / "released").iterdir())
 # The directories of the first releases are named after their commits.
@@ -53,21 +54,28 @@ def stack(project, release: Path):
     return project
 
 
-def assert_only_new_scripts(shown) -> None:
-    """Check that a preview has no change but the revisions of host features, each with its line."""
-    lines = [
-        line for event in shown.diagnostics("info") for line in re.sub("<{%.*?%}>", "", event["message"]).split("\n")
-    ]
-    revisions = [line for line in lines if "is updated to revision" in line]
-    assert all(re.search("^$|not touched|is updated to revision", line) for line in lines), shown.output
-    assert set(shown.changes) == ({"same", "update"} if revisions else {"same"}), shown.output
-    updated = {urn.split("::")[-2].rpartition(":")[2] for operation, urn in shown.steps() if operation == "update"}
-    assert updated <= {feature.resource for feature in FEATURES if f"`{feature.name}`" in "".join(revisions)}
+def announced(shown: Outcome) -> str:
+    """Return the summary of a preview, without the digests of scripts."""
+    text = "".join(f"{event['message'].rstrip()}\n" for event in shown.diagnostics("info"))
+    return re.sub(r"revision \w+", "revision ...", re.sub("<{%.*?%}>", "", text))
 
 
-def test_a_preview_of_a_released_state_shows_only_new_scripts_with_its_program_and_with_todays(stack) -> None:
+def assert_upgrade(shown: Outcome, name: str) -> None:
+    """Check that the first preview after an upgrade replaces and deletes nothing, and has the expected summary."""
+    assert set(shown.changes) <= {"same", "update"}, shown.output
+    assert_announced(shown, name)
+
+
+def assert_announced(shown: Outcome, name: str) -> None:
+    file = CHECKOUT / "tests/golden/upgrades" / f"{name}.txt"
+    if os.environ.get("UPDATE_GOLDEN"):
+        file.write_text(announced(shown))
+    assert announced(shown) == file.read_text(), "UPDATE_GOLDEN=1 rewrites the previews"
+
+
+def test_a_preview_of_a_released_state_announces_the_upgrade_with_its_program_and_with_todays(stack, release) -> None:
     shown = stack.preview().expect()
-    assert_only_new_scripts(shown)
+    assert_upgrade(shown, release.name)
     assert sum(shown.changes.values()) >= 58
 
     stack.write((CHECKOUT / "__main__.py").read_text())

@@ -12,7 +12,7 @@ import pytest
 from metalswarm.machine.unsaved import read_unsaved
 from metalswarm.settings.data_folder import DataFolder
 from tests.engine.project import CHECKOUT, Project
-from tests.engine.test_released import assert_only_new_scripts, secrets_of
+from tests.engine.test_released import assert_upgrade, secrets_of
 
 pytestmark = pytest.mark.engine
 
@@ -27,13 +27,13 @@ def data(tmp_path):
     return data
 
 
-def test_the_project_shows_no_change_but_that_of_a_killed_update(data, pulumi_bin):
+def test_the_project_announces_the_upgrade_and_a_killed_update(data, pulumi_bin):
     team = Project(data.path.parent, pulumi_bin, "team", secrets_of(RELEASE), "prod")
     (team.folder / ".venv").symlink_to(team.virtualenv)
     team.state.mkdir()
     team.run("stack", "init", "prod").expect()
     team.run("stack", "import", "--file", str(RELEASE / "prod.json")).expect()
-    assert_only_new_scripts(team.preview().expect())
+    assert_upgrade(team.preview().expect(), "70effa7-init")
 
     data.journal.parent.mkdir(exist_ok=True)
     shutil.copy(RELEASE / "unsaved-team.prod.jsonl", data.journal)

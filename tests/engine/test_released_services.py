@@ -12,10 +12,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from metalswarm.features.one_writer.plan import FEATURE as ONE_WRITER
-from metalswarm.features.watchdog.plan import FEATURE as WATCHDOG
 from tests.engine.project import CHECKOUT, Project
-from tests.engine.test_released import secrets_of
+from tests.engine.test_released import assert_announced, secrets_of
 
 RELEASE = CHECKOUT / "tests" / "released" / "4067d1b"
 LAUNCHER = f"""#!/bin/sh
@@ -26,6 +24,8 @@ START = """
 import runpy
 
 import tests.engine.fakemetal.wiring
+from metalswarm.docker import engine
+from metalswarm.docker.spec import EngineResult
 from metalswarm.host.spec import ReadyResult
 from metalswarm.machine import lifecycle
 from metalswarm.providers.resource import HostResource
@@ -36,6 +36,7 @@ HostResource._take_down = lambda self, seen: None
 lifecycle.make_ready = lambda ctx, access, spec, **_: ReadyResult(
     access.host_key, spec.host, "debian-12", "debian", "6.1", "x86_64", 2, 1024, None, None, 1, spec.incarnation
 )
+engine.ensure_engine = lambda ctx, spec, **_: EngineResult("20.10.24", "", "c", "2100-01-01T00:00:00+00:00", "", "")
 runpy.run_module("metalswarm.providers.server", run_name="__main__", alter_sys=True)
 """
 
@@ -84,14 +85,7 @@ def deployments(stack: Project) -> list[str]:
 
 
 def test_services_become_a_stack_and_their_data_stays(stack: Project) -> None:
-    shown = [event["message"] for event in stack.preview().expect().diagnostics()]
-    assert shown[-1].splitlines() == [
-        "blue: service web stops, then starts again as part of stack workloads, once",
-        "blue: volumes, networks, secrets and configs in use stay; Pulumi deletes only its records of them",
-        f"`watchdog` is updated to revision {WATCHDOG.revision} (no service restarts): n1, n2, n3, n4, n5",
-        f"`one_writer` is updated to revision {ONE_WRITER.revision} (no service restarts): n1, n2, n3, n4, n5",
-        "1 other host is not touched",
-    ]
+    assert_announced(stack.preview().expect(), "4067d1b-services")
     stack.up().expect()
     assert deployments(stack) == ["blue stacks are deployed: workloads"]
     assert records(stack) == {"DockerStacks", "docker"}

@@ -6,20 +6,30 @@ import json
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import UTC, datetime
+from pathlib import Path
 
 import httpx
 import pytest
 
 from lab.api import Lab
 from metalswarm.docker.api import DockerApi, EngineRefused
-from metalswarm.docker.config import TLS_DIRECTORY, ensure_swarm_port, observe_engine, remove_swarm_port, tls_context
+from metalswarm.docker.config import (
+    AUTHORITIES,
+    TLS_DIRECTORY,
+    ensure_swarm_port,
+    observe_engine,
+    remove_swarm_port,
+    tls_context,
+)
 from metalswarm.docker.data import data_folder, refuse_lost_membership
-from metalswarm.docker.engine import remove_engine
-from metalswarm.docker.spec import TLS_PORT, EngineResult
+from metalswarm.docker.engine import ensure_engine, remove_engine
+from metalswarm.docker.limits import with_limits
+from metalswarm.docker.spec import STARTED, TLS_PORT, EngineResult, EngineSpec
 from metalswarm.errors import HostError, PlanRefused
 from metalswarm.host.service import observe_unit
-from metalswarm.pki.authority import Authority
+from metalswarm.pki.authority import Authority, trusted
 from tests.lab.fleets import SEED, Rack, advised, reinstall
+from tests.lab.stack import busybox_image
 
 pytestmark = pytest.mark.lab
 COVERS = ("metalswarm/docker", "metalswarm/pki", "providers/docker_engine.py")
@@ -97,6 +107,46 @@ def test_swarm_port_leads_to_the_engine_moves_and_goes(rack: Rack, first: Engine
     assert not remove_swarm_port(ssh, deadline=rack.run.deadline(30))
     with pytest.raises(httpx.ConnectError):
         ping(rack, 2476, blue, certificate=True)
+
+
+def test_a_container_has_the_built_in_limits(rack: Rack, first: EngineResult, tmp_path: Path) -> None:
+    ssh = rack.ssh("n1")
+    ssh.write("/root/probe.tar", busybox_image(tmp_path).read_bytes(), mode=0o600)
+    rack.docker("n1", "import", "/root/probe.tar", "probe")
+
+    def limits() -> tuple[dict, int]:
+        run = ("run", "--name=limited", "--network=none", "probe", "/bin/busybox", "sh", "-c", "ulimit -n")
+        open_files = int(rack.docker("n1", *run))
+        log = json.loads(rack.docker("n1", "inspect", "--format={{json .HostConfig.LogConfig}}", "limited"))
+        assert rack.docker("n1", "logs", "limited") == str(open_files)
+        rack.docker("n1", "rm", "limited")
+        return log, open_files
+
+    assert ensure_engine(rack.ctx, EngineSpec.of(rack.ctx.fleet, "n1")).restarted
+    configured = json.loads(ssh.read("/etc/docker/daemon.json") or b"")["default-ulimits"]["nofile"]["Soft"]
+    assert 1024 < configured <= 1048576, "a host may allow less"
+    assert limits() == ({"Type": "local", "Config": {}}, configured)
+
+    own = {"log-opts": {"tag": "a"}, "default-ulimits": {"nofile": {"Name": "nofile", "Soft": 999, "Hard": 999}}}
+    rack.engine("n1", daemon=with_limits(own))
+    assert limits() == ({"Type": "json-file", "Config": {"max-file": "5", "max-size": "20m", "tag": "a"}}, 999)
+
+    rack.engine("n1", daemon=with_limits({"log-opts": {}, "default-ulimits": {}}))
+    assert limits()[0] == {"Type": "json-file", "Config": {}}
+
+
+def test_an_engine_that_accepts_hosts_restarts_once(rack: Rack, first: EngineResult) -> None:
+    ssh = rack.ssh("n1")
+    rack.engine("n1")
+    started = json.loads(ssh.read(STARTED) or b"")
+    del started["refuses_hosts"]
+    ssh.write(STARTED, json.dumps(started), mode=0o600)
+    ssh.write(AUTHORITIES, trusted(SEED, "blue", 1), mode=0o644)
+    ssh.run(["systemctl", "restart", UNIT])
+    assert observe_engine(rack.ctx, rack.access("n1")).accepts_hosts
+    assert rack.engine("n1").restarted == ("it accepts the certificates of hosts",)
+    assert not observe_engine(rack.ctx, rack.access("n1")).accepts_hosts
+    assert rack.engine("n1").restarted == ()
 
 
 def test_a_change_restarts_once_also_when_the_run_died_in_between(rack: Rack, first: EngineResult) -> None:

@@ -18,7 +18,7 @@ SHOW = (
     f"sysctl -n {KEY}; timedatectl show -P Timezone; systemctl is-active metalswarm-images.timer; "
     "docker info --format '{{.LoggingDriver}}'"
 )
-WANTED = ["0", "Europe/Berlin", "active", "local"]
+WANTED = ["0", "Europe/Berlin", "active", "journald"]
 
 
 @pytest.fixture(scope="module")
@@ -33,7 +33,7 @@ def stack(pulumi_bin):
 
 def test_a_host_is_drained_and_rebooted_once_for_all_its_features(stack):
     boot = stack.ssh("n2", BOOT)
-    stack.fleet["tuning"] = {"busy": {"sysctl": {KEY: 0}, "daemon": {"log-driver": "local"}}}
+    stack.fleet["tuning"] = {"busy": {"sysctl": {KEY: 0}, "daemon": {"log-driver": "journald"}}}
     stack.fleet["docker"]["keep_images"] = 2
     hooks = {"note": {"after": "ready", "drain": True, "run": f"{BOOT} >/root/note"}}
     stack.fleet["pools"]["n2"] |= {"upgrade": "a", "reboot": "a", "tuning": "busy", "hooks": hooks}

@@ -17,7 +17,7 @@ COVERS = ("metalswarm/compat", "metalswarm/volumes", "metalswarm/features")
 HOSTS = ("n1", "n2")
 
 
-def test_the_upgrade_restarts_nothing_and_the_database_moves_afterwards(pulumi_bin: Path, tmp_path: Path) -> None:
+def test_the_upgrade_restarts_docker_once_and_the_database_moves_afterwards(pulumi_bin: Path, tmp_path: Path) -> None:
     with small_lab(hosts=len(HOSTS)) as lab:
         stack = LabStack(tmp_path / "project", pulumi_bin, lab)
         cluster, db, stack.compares = stack.fleet["clusters"]["blue"], Database(stack), False
@@ -31,21 +31,20 @@ def test_the_upgrade_restarts_nothing_and_the_database_moves_afterwards(pulumi_b
         db.write(placed("node.hostname == n2"))
         stack.up().expect()
 
-        def running() -> list[str]:
-            return [db.task(), *(stack.ssh(host, "systemctl show -p InvocationID docker consul") for host in HOSTS)]
+        def engines() -> list[str]:
+            return [stack.ssh(host, "systemctl show -p InvocationID docker") for host in HOSTS]
 
         use_checkout(stack)
-        before, stack.compares = running(), True
-        assert "docker.refuse_host_certificates" in stack.preview().expect().output
-        assert stack.up().expect().changes["update"] == 1 + len(HOSTS), "each host gets the watchdog"
-        stack.up("--refresh").expect()
-        assert (running(), db.copies()) == (before, {("n2", "current")})
-
+        before, stack.compares = engines(), True
+        assert "to refuse the certificates of hosts" in stack.preview().expect().output
         with db.keeping_rows():
-            stack.fleet["docker"]["refuse_host_certificates"] = True
             stack.up().expect()
+            upgraded = engines()
+            assert {*upgraded}.isdisjoint(before)
+            stack.up("--refresh").expect()
+            assert (engines(), db.copies()) == (upgraded, {("n2", "current")})
+
             db.write(placed("node.hostname == n1"))
             stack.up().expect()
         status = stack.metalswarm("status", "--stack", "dev")
         assert (db.host(), status.returncode) == ("n1", 0), status.stdout
-        assert "refuse_host_certificates" not in status.stdout

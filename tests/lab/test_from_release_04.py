@@ -29,7 +29,6 @@ SERVICES = {
         "healthcheck": {"test": "true", "interval": "5s", "start_period": "1m"},
     },
 }
-UNITS = "systemctl show -p InvocationID docker consul metalswarm-floating"
 CORRECTED_SCRIPTS = {
     "backups/backup.sh": "/etc/metalswarm-backup/backup.sh",
     "backups/repository.sh": "/etc/metalswarm-backup/repository.sh",
@@ -54,7 +53,7 @@ def migration_runs(stack: LabStack) -> dict[str, str]:
     return {task["ID"]: task["Status"]["State"] for task in tasks}
 
 
-def test_the_upgrade_brings_new_scripts_and_restarts_nothing(pulumi_bin: Path, compose_bin: Path, tmp_path: Path):
+def test_the_upgrade_brings_new_scripts_and_keeps_the_data(pulumi_bin: Path, compose_bin: Path, tmp_path: Path):
     with small_lab(hosts=len(HOSTS)) as lab:
         stack = backup_stack(lab, pulumi_bin)
         db, stack.compares = Database(stack), False
@@ -71,13 +70,8 @@ def test_the_upgrade_brings_new_scripts_and_restarts_nothing(pulumi_bin: Path, c
         says(stack, "volume backup")
         time = stack.ssh("n2", f"date -u +%FT%TZ; echo after >{DATA}/release")
 
-        def running() -> list:
-            tasks = {task["ID"]: task["Status"]["State"] for task in stack.docker("/tasks")}
-            return [tasks, holders(stack, *HOSTS), *(stack.ssh(host, UNITS) for host in HOSTS)]
-
         use_checkout(stack)
-        before, migrated = running(), migration_runs(stack)
-        assert [*migrated.values()] == ["complete"]
+        assert [*migration_runs(stack).values()] == ["complete"]
         assert len(holders(stack, *HOSTS)) == 1
         assert all(outdated_scripts(stack, host) == {*CORRECTED_SCRIPTS} for host in HOSTS)
         said = stack.preview().expect().output
@@ -89,13 +83,12 @@ def test_the_upgrade_brings_new_scripts_and_restarts_nothing(pulumi_bin: Path, c
             stack.ssh(host, "nft list table inet metalswarm")
         says(stack, "status")
         assert set(stack.preview("--refresh").expect().changes) == {"same"}
-        assert running() == before
+        assert "Docker Engine restarts (daemon.json: default-ulimits, log-driver)" in said
+        assert "job shop_migrate runs again" in said
+        assert len(holders(stack, *HOSTS)) == 1
+        migrated = migration_runs(stack)
 
         says(stack, f"volume restore {VOLUME} --time {time}")
         assert stack.ssh("n2", f"cat {DATA}/release") == "before"
         assert db.host() == "n2"
         assert migration_runs(stack).keys() <= migrated.keys(), "the restore has run the migration again"
-
-        file = stack.project.folder / "shop.yml"
-        file.write_text(file.read_text().replace("sleep 1d", "sleep 2d"))
-        assert "safe_updates: true" in stack.preview().expect().output, "the next release gets the warning"

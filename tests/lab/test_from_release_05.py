@@ -96,7 +96,9 @@ def stack(lab, pebble: Pebble, webhook: Webhook, pulumi_bin: Path, compose_bin: 
     return stack
 
 
-def test_the_upgrade_takes_the_secret_out_of_the_image_and_keeps_data_and_certificates(stack: LabStack, pebble: Pebble, webhook: Webhook):
+def test_the_upgrade_takes_the_secret_out_of_the_image_and_keeps_data_and_certificates(
+    stack: LabStack, pebble: Pebble, webhook: Webhook
+):
     stack.ssh(MANAGER, "docker service scale --detach shop_report=1")
     wait_for("the scheduled job has run", lambda: bool(scheduled_runs(stack)), seconds=60)
     stack.ssh(WORKER, f"echo before >{DATA}/release")

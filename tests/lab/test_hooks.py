@@ -126,19 +126,19 @@ def test_a_profile_tunes_hosts_and_is_taken_back(stack: LabStack) -> None:
     stack.up().expect()
     before = stack.metalswarm("measure", "n2", "n3", "--stack", "dev")
     assert before.returncode == 0, before.stderr
-    stack.fleet["tuning"] = {"busy": {"sysctl": {key: 0}, "daemon": {"log-driver": "local"}}}
+    stack.fleet["tuning"] = {"busy": {"sysctl": {key: 0}, "daemon": {"log-driver": "journald"}}}
     stack.fleet["pools"]["web"]["tuning"] = "busy"
     shown = stack.preview().expect().output
     assert "Docker Engine restarts (daemon.json: log-driver); drained in turn: n2, then n3" in shown
     assert "hook tuning runs after ready: n2, n3" in shown
     stack.up().expect()
-    assert stack.ssh("n2", f"sysctl -n {key}; cat /etc/sysctl.d/90-metalswarm.conf; {log}") == f"0\n{key} = 0\nlocal"
+    assert stack.ssh("n2", f"sysctl -n {key}; cat /etc/sysctl.d/90-metalswarm.conf; {log}") == f"0\n{key} = 0\njournald"
     after = stack.metalswarm("measure", "n2", "n3", "--stack", "dev")
     assert after.stdout.count("(was ") == 6, after.stdout + after.stderr
 
     del stack.fleet["pools"]["web"]["tuning"]
     stack.up().expect()
-    assert stack.ssh("n2", f"sysctl -n {key}; test ! -e /etc/sysctl.d/90-metalswarm.conf; {log}") == "1\njson-file"
+    assert stack.ssh("n2", f"sysctl -n {key}; test ! -e /etc/sysctl.d/90-metalswarm.conf; {log}") == "1\nlocal"
 
 
 def test_hooks_run_before_a_host_leaves_and_a_dead_one_leaves_without_them(

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import base64
 import json
-import shutil
 import ssl
 import subprocess
 import threading
@@ -31,7 +30,6 @@ COVERS = (
 
 OLD = ("n1", "n2")
 FOLDERS = ("/etc/docker/metalswarm", "/etc/consul.d/tls")
-EDIT = "set `docker.refuse_host_certificates: true` in the stack file"
 STATUS = ("status", "--stack", "dev")
 
 
@@ -142,41 +140,16 @@ def make_old(stack: LabStack, folder: Path) -> None:
         resource.get("outputs", {}).pop("refuses_hosts", None)
     (folder / "state.json").write_text(json.dumps(state))
     stack.project.run("stack", "import", "--stack", "dev", "--file", str(folder / "state.json")).expect()
-    wait_for("the cluster has recovered", lambda: stack.metalswarm(*STATUS).returncode == 0, seconds=180)
+    states = "docker node ls --format '{{.Status}}'"
+    wait_for("both nodes are ready", lambda: stack.ssh("n1", states, check=False).split() == ["Ready"] * 2, seconds=180)
 
 
-def test_an_old_cluster_is_reported_and_not_restarted_unasked(stack: LabStack, tmp_path: Path) -> None:
+def test_an_old_cluster_is_a_fault_and_the_preview_names_the_restart(stack: LabStack, tmp_path: Path) -> None:
     make_old(stack, tmp_path)
-    before = engines(stack, *OLD)
     assert len(opened(stack, *OLD)) == 4
-    shown = stack.preview().expect()
-    assert set(shown.changes) == {"same"}
-    (warning,) = warnings(shown, "certificates")
-    assert EDIT in warning
-    said = stack.metalswarm(*STATUS).stdout
-    assert "warning: n1, n2: Docker Engine accepts the certificates of other hosts" in said
-    assert f"next: {EDIT}, then run `pulumi up --stack dev`" in said
-
-    shutil.rmtree(stack.project.state / ".pulumi")
-    stack.project.run("stack", "init", "dev").expect()
-    assert set(stack.up().expect().changes) == {"create"}
-    assert engines(stack, *OLD) == before
-    assert warnings(stack.preview().expect(), EDIT), "a lost state hides nothing"
-
-
-def test_a_host_that_joins_it_refuses_hosts_and_gets_images_without_ssh_between_hosts(stack: LabStack) -> None:
-    before, rule = engines(stack, *OLD), f"INPUT -s {stack.address('n3')} -p tcp --dport 22 -j REJECT"
-    for host in OLD:
-        stack.ssh(host, f"iptables -I {rule}")
-    stack.move("n3", "core")
-    stack.up().expect()
-    for host in OLD:
-        stack.ssh(host, f"iptables -D {rule}")
-    assert "through this machine" in stack.said[-1]
-    stack.ssh("n3", f"docker image inspect {IMAGE}")
-    assert [left_by_copies(stack, host) for host in (*OLD, "n3")] == ["", "", ""]
-    assert {engine for _, _, engine in opened(stack, *OLD, "n3")} == set(OLD)
-    assert engines(stack, *OLD) == before
+    assert "Docker Engine restarts (to refuse the certificates of hosts)" in stack.preview().expect().output
+    done = stack.metalswarm(*STATUS)
+    assert (done.returncode, "accepts hosts" in done.stdout) == (1, True), done.stdout
 
 
 def serves(stack: LabStack, host: str) -> bool:
@@ -205,20 +178,16 @@ def polling(stack: LabStack) -> Iterator[list[bool]]:
         client.join()
 
 
-def test_the_named_edit_closes_it_without_an_outage(stack: LabStack, user: ssl.SSLContext) -> None:
-    # Only on the hosts that restart.
+def test_the_update_closes_it_without_an_outage(stack: LabStack, user: ssl.SSLContext) -> None:
     stack.ssh(
         "n1",
         "docker service create --detach --no-resolve-image --name probe --mode global --stop-grace-period 1s "
-        f"--constraint node.hostname!=n3 --publish mode=host,published={PORT},target={PORT} {IMAGE} "
+        f"--publish mode=host,published={PORT},target={PORT} {IMAGE} "
         f"/bin/busybox httpd -f -p {PORT} -h /www",
     )
     wait_for("both replicas answer", lambda: all(serves(stack, host) for host in OLD), seconds=120)
     files = f"cat {FOLDERS[0]}/cert.pem {FOLDERS[1]}/cert.pem"
-    stored, newcomer = stack.ssh("n2", files), engines(stack, "n3")
-    stack.fleet["docker"]["refuse_host_certificates"] = True
-    assert "Docker Engine restarts (to refuse the certificates of hosts)" in stack.preview().expect().output
-    del stack.fleet["docker"]["refuse_host_certificates"]
+    stored = stack.ssh("n2", files)
 
     with polling(stack) as served:
         Person(stack).follow("metalswarm status")
@@ -226,11 +195,24 @@ def test_the_named_edit_closes_it_without_an_outage(stack: LabStack, user: ssl.S
     assert all(served)
 
     assert stack.ssh("n2", files) == stored, "the certificates that got in before are the ones that are refused now"
-    assert opened(stack, *OLD, "n3") == set()
+    assert opened(stack, *OLD) == set()
     assert admits(stack, user)
-    assert engines(stack, "n3") == newcomer
     done = stack.metalswarm(*STATUS)
     assert (done.returncode, "certificates" in done.stdout) == (0, False), done.stdout
-    assert stack.fleet["docker"].pop("refuse_host_certificates") is True
     shown = stack.preview("--refresh").expect()
     assert (set(shown.changes), warnings(shown, "certificates")) == ({"same"}, [])
+
+
+def test_a_host_that_joins_refuses_hosts_and_gets_images_without_ssh_between_hosts(stack: LabStack) -> None:
+    before, rule = engines(stack, *OLD), f"INPUT -s {stack.address('n3')} -p tcp --dport 22 -j REJECT"
+    for host in OLD:
+        stack.ssh(host, f"iptables -I {rule}")
+    stack.move("n3", "core")
+    stack.up().expect()
+    for host in OLD:
+        stack.ssh(host, f"iptables -D {rule}")
+    assert "through this machine" in stack.said[-1]
+    stack.ssh("n3", f"docker image inspect {IMAGE}")
+    assert [left_by_copies(stack, host) for host in (*OLD, "n3")] == ["", "", ""]
+    assert opened(stack, *OLD, "n3") == set()
+    assert engines(stack, *OLD) == before

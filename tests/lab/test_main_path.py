@@ -52,7 +52,7 @@ def sites(lab: Lab, pulumi_bin: Path, compose_bin: Path, tmp_path_factory: pytes
     stack.project.environment["METALSWARM_LOG"] = "debug"
     stack.fleet["pools"]["web"]["hosts"], stack.fleet["pools"]["spare"]["hosts"] = ["n4"], ["n5"]
     backup = {"volumes": {"to": ["n1", "n2"], "schedule": "weekly"}}
-    stack.fleet["clusters"]["blue"] |= {"manager": {"driver": "none"}, "safe_updates": True, "backup": backup}
+    stack.fleet["clusters"]["blue"] |= {"manager": {"driver": "none"}, "backup": backup}
     with Pebble(tmp_path_factory.mktemp("acme") / "pebble", str(lab.spec.mirror_address)) as pebble:
         sites = Sites(stack, pebble.start())
         sites.prepare_builds()

@@ -81,7 +81,7 @@ def stack(pulumi_bin: Path, compose_bin: Path, tmp_path_factory: pytest.TempPath
     with small_lab(hosts=len(HOSTS), modern=["n1"]) as lab:
         stack = LabStack(lab.spec.directory / "stack", pulumi_bin, lab)
         cluster = stack.fleet["clusters"]["blue"]
-        cluster |= {"managers": ["n1"], "manager": {"driver": "none"}, "safe_updates": True}
+        cluster |= {"managers": ["n1"], "manager": {"driver": "none"}}
         stack.fleet["pools"] = {"core": {"cluster": "blue", "generation": 1, "on_destroy": "off", "hosts": [*HOSTS]}}
         stack.up().expect()
         proxy = program_root(tmp_path_factory.mktemp("image"), "haproxy", "usr/sbin/haproxy", "bin/haproxy")

@@ -28,7 +28,6 @@ class Shop:
         stack.fleet["clusters"]["blue"] |= {
             "managers": ["n1"],
             "manager": {"driver": "none"},
-            "safe_updates": True,
             "stacks": {"shop": "shop.yml"},
             "https": {
                 "email": "ops@example.net",

@@ -68,7 +68,6 @@ def stack(pulumi_bin, lab, webhook):
     stack.fleet["clusters"]["blue"] |= {
         "managers": [*HOSTS],
         "manager": {"driver": "none"},
-        "safe_updates": True,
         "notify": {"webhook": "ops", "heartbeat": "pulse"},
         "stacks": {"shop": {"files": "shop.yml", "environment": {"V": "1"}}},
     }

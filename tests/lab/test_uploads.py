@@ -27,8 +27,8 @@ from tests.lab.stack import LabStack
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
 COVERS = (
-    "metalswarm/compose/services/late_defaults.py",
-    "metalswarm/deployment/late_defaults.py",
+    "metalswarm/compose/services/safe_updates.py",
+    "metalswarm/deployment/start_interval.py",
     "metalswarm/docker/export_layers.py",
 )
 

@@ -70,7 +70,7 @@ def test_engine_consul_certificate_and_reboot_in_one_edit(stack: LabStack, tmp_p
     stack.fleet["pools"]["web"]["reboot"] = "6.1.0-30"
     preview = stack.preview().expect()
     assert tuple(report_of(preview).lines) == (
-        "Docker Engine restarts (daemon.json: log-opts); drained in turn: n1, then n2, then n3",
+        "Docker Engine restarts (daemon.json: log-driver, log-opts); drained in turn: n1, then n2, then n3",
         "the host reboots (6.1.0-30), in the same drain: n2, n3",
         f"the Consul agent restarts ({CONSUL_VERSION} to {CONSUL_VERSION}+1); drained in turn: n1, then n2, then n3",
         "n3 is updated in place (new certificate)",

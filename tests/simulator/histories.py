@@ -116,7 +116,7 @@ _WITH_RELEASES = (
     (10, "hotfix, image S, up, status"),
     (10, "hotfix, follow C"),
     (10, "roll-back, image S, up, status"),
-    (5, "safe-updates, up"),
+    (5, "plain-updates, up"),
 )
 # For every fourth hundred of seeds, from 300.
 _WITH_REPLICAS = (
@@ -142,7 +142,7 @@ def generate(seed: int) -> list[str]:
         steps.append(f"release {pick.choice(['0.2', '0.3'])}")
     moves = {1: _WITH_BACKUPS, 2: _WITH_RELEASES, 3: _WITH_REPLICAS}.get(seed // 100 % 4, _MOVES)
     if moves is _WITH_RELEASES:
-        steps += [*pick.choice([["safe-updates"], []]), "version", "up"]
+        steps += [*pick.choice([[], ["plain-updates"]]), "version", "up"]
     if moves is _WITH_REPLICAS:
         steps += ["replicated", f"minimum {pick.choice('233')}", "up"]
     keeper = ""

@@ -42,8 +42,8 @@ class SiteSteps:
         self._version += 1
         self.simulation.stacks["site"] = site(f"app:{self._version}-{flaw}".removesuffix("-"))
 
-    def safe_updates(self) -> None:
-        self.simulation.fleet["clusters"]["blue"]["safe_updates"] = True
+    def plain_updates(self) -> None:
+        self.simulation.fleet["clusters"]["blue"]["safe_updates"] = False
 
     def hotfix(self, service: str = WEB) -> None:
         """Run `docker service update --image`."""

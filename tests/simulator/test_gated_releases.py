@@ -21,7 +21,7 @@ PROBLEM = Problem("the proxy cannot serve it", "correct it")
 def user(start: Start) -> User:
     user = start("small")
     user.simulation.stacks["blog"] = {"services": {"web": service("blog:1"), "memcached": service("memcached:1")}}
-    user.succeeds("safe-updates; up")
+    user.succeeds("up")
     return user
 
 

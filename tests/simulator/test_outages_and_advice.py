@@ -39,7 +39,7 @@ HISTORIES = {
         "the last update was killed",
     ),
     "an unchecked host and an unavailable one wait for each other": (
-        "start small 7400; safe-updates; version; up; avoid a; reinstall n3; up; version; image a; daemon; "
+        "start small 7400; version; up; avoid a; reinstall n3; up; version; image a; daemon; "
         "up kill=13; restore; recover",
         "the last update was killed",
     ),

@@ -20,7 +20,7 @@ STACKS = "DockerStacks blue"
 @pytest.fixture
 def user(start: Start) -> User:
     user = start("small")
-    user.succeeds("safe-updates; version; up")
+    user.succeeds("version; up")
     return user
 
 
@@ -197,11 +197,10 @@ def test_a_failed_job_is_still_a_fault_after_a_restore(start: Start) -> None:
     assert [service.error for service in shop.services] == ["", "the job has failed"]
 
 
-def test_the_warning_names_an_edit_that_restarts_nothing(start: Start) -> None:
+def test_turning_safe_updates_off_restarts_nothing_and_does_not_warn(start: Start) -> None:
     user = start("mixed")
-    assert "Set `clusters.blue.safe_updates: true` in the stack file" in user.succeeds("image b; up").output
     before = containers(user)
-    assert "warning" not in user.succeeds("safe-updates; up").output
+    assert "warning" not in user.succeeds("plain-updates; up").output
     assert containers(user) == before
 
 

@@ -20,7 +20,7 @@ start = test_guards.start
 def user(start: Start) -> User:
     """Swarm has paused the update of `site_web`, as it does for a service with a volume. One old task is left."""
     user = start("small")
-    user.succeeds("version; up")
+    user.succeeds("plain-updates; version; up")
     assert f"`{RETRY}=site pulumi up`" in user.fails("version crashing; up")
     assert running(user) == ["app:1"]
     return user
@@ -90,7 +90,7 @@ def test_the_host_of_the_last_working_task_is_not_drained(user: User) -> None:
 def test_a_release_that_a_registry_has_failed_needs_no_edit(start: Start) -> None:
     user = start("small")
     front = user.simulation.stacks["shop"]["services"]["front"] = {"image": "web:1", "deploy": {"replicas": 2}}
-    user.succeeds("up")
+    user.succeeds("plain-updates; up")
     front["image"] = "web:2"
     assert RETRY not in user.fails("registry-fails; up")
     assert "its update stays paused" in user.fails("up")
@@ -113,7 +113,7 @@ def test_a_version_whose_command_cannot_start_stays_stopped(
     user = start("small")
     deploy = {"replicas": 1, "update_config": {"order": "stop-first"}}
     front = user.simulation.stacks["shop"]["services"]["front"] = {"image": "web:1", "deploy": deploy}
-    user.succeeds("safe-updates; up")
+    user.succeeds("up")
     swarm, start_task = user.world.swarm, user.world.swarm._start
     monkeypatch.setattr(
         swarm, "_start", lambda task, host: error if image_in(task.template) == "web:2" else start_task(task, host)

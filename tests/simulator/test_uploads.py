@@ -41,7 +41,7 @@ def test_the_new_volumes_of_a_stack_get_one_host(start: Start, database_on: str)
 def test_a_crashing_version_with_a_shared_volume_leaves_the_old_task_running(start: Start) -> None:
     user = start("small")
     write_site(user, "app:1")
-    user.succeeds("safe-updates; up")
+    user.succeeds("up")
     _, container = user.db(WEB)
     write_site(user, "app:2-crashing")
     assert "rolled back" in user.fails("up")
@@ -54,7 +54,7 @@ def test_a_crashing_version_with_a_shared_volume_leaves_the_old_task_running(sta
 def test_a_shared_volume_stays_start_first_when_it_moves_and_when_another_stack_is_released(start: Start) -> None:
     user = start("large")
     write_site(user, "app:1")
-    user.succeeds("safe-updates; up")
+    user.succeeds("up")
     home = user.db(WEB)[0].name
     user.succeeds(f"image a; up; availability {home} drain; up")
     assert user.db(WEB)[0].name != home

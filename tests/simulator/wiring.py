@@ -24,6 +24,7 @@ from metalswarm.deployment.command import Answer
 from metalswarm.docker.api import DockerApi, EngineRefused
 from metalswarm.docker.spec import DAEMON_JSON, RECONFIGURED, WRITTEN, EngineStatus
 from metalswarm.errors import SILENT, Cancelled, HostError, HostFault
+from metalswarm.features.images.host import Host as ImageTimer
 from metalswarm.host.marker import Marker, MarkerState, read_marker
 from metalswarm.host.ready import write_claim
 from metalswarm.host.spec import ReadyResult, ReadyStatus
@@ -33,7 +34,7 @@ from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.swarm.tasks.task_errors import TaskErrors
 from metalswarm.volumes.stock.transfer import Transfer
 from metalswarm.wait import Pending, Run, wait_until
-from tests.simulator import docker, locks, one_writer, volumes, watchdog
+from tests.simulator import docker, images, locks, one_writer, volumes, watchdog
 from tests.simulator.connections import BmcPool, Consul, Ssh, SshPool
 from tests.simulator.swarm import EPOCH, VERSION
 
@@ -250,7 +251,7 @@ def _ensure_engine(ctx: Context, spec: Any, *, disrupt: Any) -> SimpleNamespace:
     if not spec.ahead:
         ssh.remove(RECONFIGURED)
     endpoint = f"tcp://{spec.host}:2376"
-    return SimpleNamespace(version=VERSION, endpoint=endpoint, certificate="c", not_after=_LATER, accepts_hosts=False)
+    return SimpleNamespace(version=VERSION, endpoint=endpoint, certificate="c", not_after=_LATER)
 
 
 @_replaces("docker.engine.remove_engine")
@@ -445,6 +446,8 @@ def _replacements() -> list[tuple[Any, str, Any]]:
     return [
         *((module, name, new[id(old)]) for module in modules for name, old in vars(module).items() if id(old) in new),
         *((Transfer, name, method) for name, method in volumes.TRANSFER.items()),
+        (ImageTimer, "observe", images.observe),
+        (ImageTimer, "apply", images.apply),
         (Context, "ssh", property(lambda ctx: SshPool(now.world))),
         (Context, "bmcs", property(lambda ctx: BmcPool(now.world))),
         (import_module("metalswarm.features.backups.status"), "time", lambda: EPOCH + _time()),

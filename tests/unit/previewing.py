@@ -133,7 +133,7 @@ def _outputs(kind: str, inputs: dict[str, Any], installed: dict[str, int]) -> di
         return {**made, "system": system}
     if kind == "DockerEngine":
         version = inputs.get("version", "26.1").rstrip("*")
-        return {"engine_version": f"{version}+dfsg1", **revision_outputs(kind, inputs)}
+        return {"engine_version": f"{version}+dfsg1", "refuses_hosts": True, **revision_outputs(kind, inputs)}
     if kind == "HostReady":
         return revision_outputs(kind, inputs)
     if kind == "DockerStacks":

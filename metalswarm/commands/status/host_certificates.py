@@ -6,12 +6,12 @@ from collections.abc import Mapping
 
 from metalswarm.cluster.verdict import Check
 from metalswarm.commands.status.findings import HostStatus
-from metalswarm.docker.spec import ACCEPTS_HOSTS, REFUSE_HOSTS
+from metalswarm.docker.spec import ACCEPTS_HOSTS
 from metalswarm.pki.expiry import Expiry
 from metalswarm.settings.spec import EngineRule, HostSpec
 from metalswarm.settings.validate import natural
 
-__all__ = ["accepting_check", "accepting_hosts", "expired_check", "expiring_hosts"]
+__all__ = ["accepting_check", "expired_check", "expiring_hosts"]
 
 
 def expired_check(expiry: Expiry) -> Check:
@@ -28,18 +28,7 @@ def expiring_hosts(hosts: Mapping[str, HostStatus]) -> dict[tuple[str, str], lis
     return found
 
 
-def accepting_check(host: HostSpec, version: str, *, must_refuse: bool) -> Check:
-    """Describe such an engine. It is a fault only if the settings ask to close it.
-
-    :param must_refuse: the setting `docker.refuse_host_certificates`.
-    """
-    state = f"{version}, accepts hosts"
-    edits = [f"remove `pools.{host.pool}.engine` from the stack file"] if host.engine is EngineRule.KEEP else []
-    edits += [] if must_refuse else [REFUSE_HOSTS]
-    return Check(state, bool(edits), ACCEPTS_HOSTS, ", ".join(edits))
-
-
-def accepting_hosts(hosts: Mapping[str, HostStatus]) -> list[str]:
-    """Return the hosts with such an engine that matches the settings, sorted."""
-    found = (name for name, host in hosts.items() if host.engine.good and host.engine.detail == ACCEPTS_HOSTS)
-    return sorted(found, key=natural)
+def accepting_check(host: HostSpec, version: str) -> Check:
+    """Describe such an engine. An update restarts it, unless it is kept."""
+    edit = f"remove `pools.{host.pool}.engine` from the stack file" if host.engine is EngineRule.KEEP else ""
+    return Check(f"{version}, accepts hosts", False, ACCEPTS_HOSTS, edit)

@@ -11,7 +11,7 @@ from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.quorum import majority
 from metalswarm.cluster.verdict import Check
 from metalswarm.commands.status.findings import Findings, HostStatus
-from metalswarm.commands.status.host_certificates import accepting_hosts, expiring_hosts
+from metalswarm.commands.status.host_certificates import expiring_hosts
 from metalswarm.machine.unsaved import continue_installation
 from metalswarm.settings.validate import natural
 
@@ -46,7 +46,7 @@ def choose_next_step(found: Findings) -> str:
     if found.unreadable:
         return found.unreadable  # no update can run before
     if found.good:
-        return _failing_hardware(found) or _renew_soon(found) or _refuse_hosts(found)
+        return _failing_hardware(found) or _renew_soon(found)
     if found.updating:
         return _wait_for_update(found)
     step = _applied(next(filter(None, _steps(found))))
@@ -61,11 +61,6 @@ def _failing_hardware(found: Findings) -> str:
 
 def _renew_soon(found: Findings) -> str:
     return "" if found.updating else next((step for _, step in expiring_hosts(found.hosts)), "")
-
-
-def _refuse_hosts(found: Findings) -> str:
-    names = () if found.updating else accepting_hosts(found.hosts)
-    return _applied(found.hosts[names[0]].engine.next_step) if names else ""
 
 
 def _applied(step: str) -> str:

@@ -189,7 +189,7 @@ def _host_row(fleet: Fleet, host: HostSpec, hosts: _AskedHosts, clusters: Mappin
     if host.cluster:
         too_late = Answer[Any](None, f"not examined within {_CLUSTERS_SECONDS:.0f} s")
         cluster = clusters.get(host.cluster, _ClusterAnswers(consul=too_late, swarm=too_late, manager=too_late))
-    row = _observe_host(host, hosts.of(host.name), cluster, must_refuse=fleet.docker.refuse_host_certificates)
+    row = _observe_host(host, hosts.of(host.name), cluster)
     return _with_doubts(fleet, row, hosts.answers.get(host.name), cluster.swarm.value)
 
 
@@ -334,9 +334,7 @@ def _read_services(
     )
 
 
-def _observe_host(
-    host: HostSpec, own: HostAnswers, cluster: _ClusterAnswers, *, must_refuse: bool = False
-) -> HostStatus:
+def _observe_host(host: HostSpec, own: HostAnswers, cluster: _ClusterAnswers) -> HostStatus:
     members, nodes, managed = cluster.consul, cluster.swarm, cluster.manager
     member, node = (members.value or {}).get(host.name), _incarnation_of(host.name, nodes.value or ())
     held = Check("on hold", None, host.hold) if host.hold else None
@@ -352,7 +350,7 @@ def _observe_host(
         lost = own.lost_rules
         engine = Check(f"{engine.state}, firewall rules lost", False, lost.seen, lost.next_step)
     if engine.good and engine_status and engine_status.accepts_hosts:
-        engine = accepting_check(host, engine.state, must_refuse=must_refuse)
+        engine = accepting_check(host, engine.state)
     swarm = _advised(swarm_check(host, node, nodes.why, own.moved), nodes)
     swarm = with_swarm_error(swarm, engine_status)
     if host.cluster and engine_status and engine_status.swarm == LocalState.LOCKED:

@@ -14,7 +14,6 @@ from metalswarm.compose.previews.first_start import warn_of_ignored_passwords
 from metalswarm.compose.previews.sites import Site, describe_outage, describe_removal, sites_in
 from metalswarm.compose.services.min_replicas import describe_hosts, describe_release
 from metalswarm.compose.services.routes import NETWORK
-from metalswarm.compose.services.safe_updates import UNGUARDED
 from metalswarm.compose.services.schedules import describe_schedule
 from metalswarm.compose.services.volumes import STAYS_WITH
 from metalswarm.compose.syntax.names import WORKLOADS
@@ -214,8 +213,6 @@ class StacksUpdate:
 
     def _shows(self, note: str) -> bool:
         stack = note.partition(":")[0]
-        if UNGUARDED in note:  # only a release of a running stack has this risk
-            return stack in self.changed and stack in self.last
         return stack in self.changed or stack not in self.now or ": warning: " in note
 
     def _upgrade(self) -> Iterator[Line]:

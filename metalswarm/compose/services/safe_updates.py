@@ -1,21 +1,24 @@
-"""The key `safe_updates`: update settings with which a service's old version serves until the new one works."""
+"""Defaults with which a service's old version serves until the new one works, and finishes its requests."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from typing import Any
 
-from metalswarm.cluster.preview import names_in_short
+from metalswarm.compose.services.routes import is_routed
 from metalswarm.compose.services.volumes import Consumer, consumers_in, exclusive_mounts, mounts_in
 from metalswarm.compose.syntax.objects import object_name, used_networks
 
-__all__ = ["UNGUARDED", "is_meant_to_end", "warn_of_unguarded", "with_safe_updates"]
+__all__ = ["is_meant_to_end", "start_interval", "with_request_defaults", "with_safe_updates"]
 
-UNGUARDED = "a version that crashes can take down all tasks"
-"""Words that mark the warning about a cluster without the key."""
-
-# A task that crashes in this time stops the update before it reaches the next task. See also `late_defaults.py`.
+# A task that crashes in this time stops the update before it reaches the next task.
 _DELAY = "10s"
+# Time for the proxies to learn of one replacement before the next begins. Swarm also waits after the last task.
+_SHORT_DELAY = "2s"
+# Without it, Swarm ignores the failure of a task after 5 s, whatever the delay is.
+_MONITOR = "10s"
+_GRACE = "30s"
+_START_INTERVAL = "1s"
 
 _Settings = Mapping[str, Any]
 
@@ -31,7 +34,7 @@ def with_safe_updates(stack: str, normal: _Settings) -> dict[str, Any]:
         if is_meant_to_end(service):
             continue
         deploy = dict(service.get("deploy") or {})
-        defaults = {"delay": _DELAY}
+        defaults = {"delay": _delay(service), "monitor": _MONITOR}
         if not _has_exclusive_data(stack, normal, service, consumer):
             defaults["failure_action"] = "rollback"
             if _can_run_twice(stack, normal, service):
@@ -43,22 +46,39 @@ def with_safe_updates(stack: str, normal: _Settings) -> dict[str, Any]:
     return {**normal, "services": services}
 
 
-def warn_of_unguarded(cluster: str, stack: str, normal: _Settings) -> Iterator[str]:
-    """Yield a warning if Swarm's defaults would replace several tasks of a service before the first has failed."""
-    unguarded = [name for name, service in (normal.get("services") or {}).items() if _is_unguarded(service)]
-    if unguarded:
-        yield (
-            f"{stack}: warning: {UNGUARDED} of {names_in_short(unguarded)}. "
-            f"Set `clusters.{cluster}.safe_updates: true` in the stack file, which restarts no service"
-        )
-
-
-def _is_unguarded(service: _Settings) -> bool:
+def _delay(service: _Settings) -> str:
     deploy = service.get("deploy") or {}
-    update = deploy.get("update_config") or {}
-    has_several_tasks = deploy.get("mode") == "global" or int(deploy.get("replicas", 1)) > 1
-    is_guarded = update.get("delay") or update.get("failure_action")
-    return has_several_tasks and not is_guarded and not is_meant_to_end(service)
+    has_one_task = deploy.get("mode") != "global" and int(deploy.get("replicas", 1)) == 1
+    return _SHORT_DELAY if has_one_task or (is_routed(service) and _health_check(service).get("test")) else _DELAY
+
+
+def with_request_defaults(normal: _Settings) -> dict[str, Any]:
+    """Fill in the settings with which a new task gets requests soon, and an old one finishes its requests."""
+    services = {name: _with_request_defaults(service) for name, service in (normal.get("services") or {}).items()}
+    return {**normal, "services": services}
+
+
+def _with_request_defaults(service: _Settings) -> _Settings:
+    if is_meant_to_end(service):
+        return service
+    if is_routed(service):
+        service = {"stop_grace_period": _GRACE, **service}
+    check = _health_check(service)
+    starts_first = ((service.get("deploy") or {}).get("update_config") or {}).get("order") == "start-first"
+    # Not for a database, whose check may pass for a moment while its image still creates the data.
+    if check.get("start_period", "0s") != "0s" and (is_routed(service) or starts_first):
+        service = {**service, "healthcheck": {"start_interval": _START_INTERVAL, **check}}
+    return service
+
+
+def start_interval(service: _Settings) -> str | None:
+    return _health_check(service).get("start_interval")
+
+
+def _health_check(service: _Settings) -> _Settings:
+    """Return nothing for a check that is turned off."""
+    check = service.get("healthcheck") or {}
+    return {} if check.get("disable") or check.get("test") == ["NONE"] else check
 
 
 def is_meant_to_end(service: _Settings) -> bool:

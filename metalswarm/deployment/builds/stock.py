@@ -17,7 +17,6 @@ from metalswarm.swarm.record import open_record
 from metalswarm.swarm.tasks.listing import read_candidates, service_of
 from metalswarm.swarm.tasks.placement import NodeCandidate
 
-_KEPT = 10
 _IMAGE = ("docker", "-H", "unix:///var/run/docker.sock", "image")
 
 
@@ -55,6 +54,7 @@ def remove_old_images(ctx: Context, cluster: str, before: Sequence[Entry]) -> No
 
     :param before: the services before this update.
     """
+    kept = ctx.fleet.docker.keep_images
     if not any(BUILT_LABEL in labels_of(service) for service in before):
         return
     with any_manager(ctx, cluster)() as manager:
@@ -64,10 +64,12 @@ def remove_old_images(ctx: Context, cluster: str, before: Sequence[Entry]) -> No
             if BUILT_LABEL in ids and image not in used:
                 record.remove_image(image)
         used |= record.images().keys()
+    if kept is None:
+        return
 
     def remove(_host: str, ssh: Ssh, _api: DockerApi) -> None:
         listed = ssh.run([*_IMAGE, "ls", f"--filter=label={BUILT_LABEL}", "--format={{.Repository}}:{{.Tag}}"])
-        if surplus := [*surplus_images(listed.stdout.split(), used, ctx.fleet.docker.keep_images or _KEPT)]:
+        if surplus := [*surplus_images(listed.stdout.split(), used, kept)]:
             # Docker refuses an image that a stopped container has. A later release removes it.
             ssh.run([*_IMAGE, "rm", "--", *surplus], check=False)
 

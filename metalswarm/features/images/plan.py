@@ -43,7 +43,8 @@ class Images(Feature[int, Seen]):
     def describe(self, old: int | None, new: int | None, *, first: bool) -> Line | None:
         if new is None:
             return Line("the daily removal of unused images ends")
-        return Line(f"unused images are removed daily (keep_images: {new})")
+        # A new host gets the timer together with Docker Engine, which has its own line.
+        return None if first else Line(f"unused images are removed daily (keep_images: {new})")
 
     def plan(self, spec: int | None, seen: Seen) -> Plan:
         if spec is None:

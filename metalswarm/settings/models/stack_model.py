@@ -210,8 +210,8 @@ class ClusterModel(ClusterFeatures):
     :ivar backup: backups of the cluster's state and of its volumes.
     :ivar stacks: Docker stacks, by name.
     :ivar workloads: services without a Compose file; prefer `stacks`.
-    :ivar safe_updates: keep a service's old version serving until the new one works; default: Swarm's own update
-        settings, with a warning that `false` turns off.
+    :ivar safe_updates: keep a service's old version serving until the new one works. false leaves Swarm's own
+        update settings.
     :ivar https: a proxy with automatic certificates, for services with the label `metalswarm.domain`.
     :ivar private_network: `true` or a map: send the cluster's traffic through WireGuard. Fixed at creation.
     """
@@ -226,7 +226,7 @@ class ClusterModel(ClusterFeatures):
     backup: BackupSpec = BackupSpec()
     stacks: dict[StackName, DockerStack] = Field(default_factory=dict)
     workloads: WorkloadsModel = WorkloadsModel()
-    safe_updates: bool | None = None
+    safe_updates: bool = True
     https: HttpsSpec | None = None
     private_network: PrivateNetworkSetting = None
 

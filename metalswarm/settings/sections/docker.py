@@ -7,7 +7,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Annotated, Any, Literal
 
-from metalswarm.settings.values.fields import Line, Positive, Profile, Text, Url
+from metalswarm.settings.codec import LOCAL
+from metalswarm.settings.values.fields import Line, Profile, Text, Url
 from metalswarm.settings.values.rules import Rules, Setting, problem
 
 if TYPE_CHECKING:
@@ -27,24 +28,35 @@ def _package_version(value: str) -> str:
     return value
 
 
+def _number_or_all(value: Any) -> Any:
+    if value == "all":
+        return None
+    if value is not None and (type(value) is not int or value < 1):
+        raise problem("is not a number of tags", "1 or more, or `all`")
+    return value
+
+
+_NUMBER_OR_ALL = {"anyOf": [{"type": "integer", "minimum": 1}, {"const": "all"}]}
+_KeptImages = Annotated[int | None, Rules(before=_number_or_all, schema=_NUMBER_OR_ALL)]
+
+
 @dataclass(frozen=True)
 class DockerSpec(Setting):
     """The Docker Engine of a host.
 
     :ivar package: package name in the host's distribution ("docker.io", "docker-ce").
     :ivar version: version or glob ("20.10.24*"), as the package manager matches it.
-    :ivar daemon: more keys for daemon.json.
-    :ivar keep_images: remove unused images daily, except for this many tags of each repository; default: keep all.
-    :ivar refuse_host_certificates: restart the engines that release 0.3 or earlier has started, so that they refuse the
-        certificates of hosts, as all other engines do.
+    :ivar daemon: more keys for daemon.json. They override the built-in limits for logs and open files.
+    :ivar keep_images: remove unused images daily, except for this many tags of each repository; `all` removes none.
+    :ivar refuse_host_certificates: has no effect, because every engine refuses the certificates of hosts.
     :ivar repository: URL of Docker's package repositories or of a mirror, for hosts without a source of docker-ce.
     """
 
     package: Annotated[str, Rules(pattern=r"^[a-z0-9][a-z0-9.+-]+$")] = "docker.io"
     version: Annotated[str, Rules(_package_version)] = "*"
     daemon: Mapping[str, Any] = field(default_factory=dict)
-    keep_images: Positive | None = field(default=None, kw_only=True)
-    refuse_host_certificates: bool = field(default=False, kw_only=True)
+    keep_images: _KeptImages = field(default=3, kw_only=True)
+    refuse_host_certificates: Literal[True] = field(default=True, kw_only=True, metadata=LOCAL)
     repository: Url = field(default="https://download.docker.com/linux", kw_only=True)
 
     @property

@@ -63,18 +63,12 @@ def first_fleet(
     addresses = (parse_address(host.access.address) for host in hosts)
     entry: dict[str, Any] = {
         "managers": managers,
-        "consul": {"datacenter": cluster},
         "swarm": {"address_pool": free_address_pool(filter(None, addresses))},
-        "safe_updates": True,
     }
     if any(map(is_public, hosts)):
         entry |= {"private_network": True, "firewall": open_ssh_firewall(hosts)}
-    # By default, Docker keeps all logs and images until the disk is full. Version 29 allows only 1024 open files.
-    open_files = {"nofile": {"Name": "nofile", "Soft": 1048576, "Hard": 1048576}}
-    docker = {"daemon": {"log-driver": "local", "default-ulimits": open_files}, "keep_images": 3}
     return {
         "inventory": list(inventory),
-        "docker": docker,
         "clusters": {cluster: entry},
         "pools": pools,
     }

@@ -64,7 +64,7 @@ def ensure_engine(ctx: Any, spec: Any, *, disrupt: object) -> SimpleNamespace:
         host["disk"]["engine"] = spec.ca
     step(spec.host, "engine runs")
     endpoint = f"tcp://{spec.host}:2376"
-    return SimpleNamespace(version="20.10", endpoint=endpoint, certificate="c", not_after=_LATER, accepts_hosts=False)
+    return SimpleNamespace(version="20.10", endpoint=endpoint, certificate="c", not_after=_LATER)
 
 
 def remove_engine(ctx: Any, spec: Any) -> None:

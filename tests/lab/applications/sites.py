@@ -40,7 +40,7 @@ class Sites:
         """Make all hosts a cluster that can build the applications."""
         fleet, hosts = self.stack.fleet, [machine.name for machine in self.stack.lab.spec.machines]
         fleet["pools"] = {"core": fleet["pools"]["core"] | {"hosts": hosts}}
-        fleet["clusters"]["blue"] |= {"managers": ["n1"], "manager": {"driver": "none"}, "safe_updates": True}
+        fleet["clusters"]["blue"] |= {"managers": ["n1"], "manager": {"driver": "none"}}
         self.prepare_builds()
 
     def prepare_builds(self) -> None:

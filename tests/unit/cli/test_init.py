@@ -445,10 +445,12 @@ def test_a_checkout_has_its_own_script() -> None:
     assert {path.name for path in ci_files(CHECKOUT)} == {"preview.yml", "deploy.yml"}
 
 
-def test_the_container_logs_of_a_new_cluster_are_limited(project: Path) -> None:
-    fleet, _ = written(project, "n1=10.0.0.1,bmc=none", "--cluster=blue")
-    open_files = {"nofile": {"Name": "nofile", "Soft": 1048576, "Hard": 1048576}}
-    assert fleet.docker.daemon == {"log-driver": "local", "default-ulimits": open_files}
+def test_a_new_stack_file_repeats_no_default(project: Path) -> None:
+    written(project, "n1=10.0.0.1,bmc=none", "--cluster=blue")
+    (file,) = project.glob("Pulumi.*.yaml")
+    fleet = yaml.safe_load(file.read_text())["config"]["metalswarm:fleet"]
+    assert "docker" not in fleet
+    assert fleet["clusters"]["blue"].keys() == {"managers", "swarm"}
 
 
 def test_a_project_of_pulumi_new_is_told_its_edit_and_keeps_its_environment(tmp_path, monkeypatch):

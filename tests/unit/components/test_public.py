@@ -101,6 +101,15 @@ def with_key(key: Callable[[], Any]) -> Callable[[], Any]:
     return program
 
 
+def test_the_components_have_the_limits_and_safe_updates_without_a_setting(run) -> None:
+    run.config = {"metalswarm:fleet": "{}"}
+    run(lambda: blue(host(1), host(2)).endpoints)
+    engine = next(one.inputs for name, one in run.told.items() if name.startswith("DockerEngine n2"))
+    assert (engine["daemon"]["log-driver"], engine["keep_images"]) == ("local", 3)
+    assert engine["daemon"]["default-ulimits"]["nofile"]["Soft"] == 1048576
+    assert run.fleet.clusters["blue"].safe_updates
+
+
 def test_the_components_register_the_resources_of_the_stack_file_and_have_outputs(run, tmp_path) -> None:
     def program() -> Any:
         hosts = [host(number, pool="core", generation=1, on_destroy="off") for number in (1, 2)]

@@ -20,7 +20,7 @@ DOMAIN, SCHEDULE = "metalswarm.domain=shop.test:80", "metalswarm.schedule=@daily
 def prepare(root, text, **settings):
     (root / "shop.yml").write_text(text)
     wanted, stacks = document(), {"shop": {"files": "shop.yml", **settings}}
-    wanted["clusters"]["blue"] |= {"https": {"email": "ops@example.net"}, "safe_updates": True, "stacks": stacks}
+    wanted["clusters"]["blue"] |= {"https": {"email": "ops@example.net"}, "stacks": stacks}
     return prepare_stacks(small_fleet(root, wanted), "blue", root, {}, normalise=normalise_here)
 
 

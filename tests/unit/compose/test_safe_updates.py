@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from metalswarm.compose.services.safe_updates import warn_of_unguarded, with_safe_updates
+from metalswarm.compose.services.safe_updates import with_safe_updates
 from metalswarm.compose.services.stages import Dependencies
 from metalswarm.compose.source import Source
 
-DELAY = {"delay": "10s"}
+DELAY = {"delay": "2s", "monitor": "10s"}
 ROLLBACK = {**DELAY, "failure_action": "rollback"}
 START_FIRST = {**ROLLBACK, "order": "start-first"}
-OWN = {"delay": "0s", "failure_action": "pause", "order": "stop-first"}
+OWN = {"delay": "0s", "monitor": "1s", "failure_action": "pause", "order": "stop-first"}
 OBJECTS = {
     "volumes": {"data": {}, "share": {"driver_opts": {"type": "nfs", "device": ":/share"}}},
     "networks": {"outside": {"external": True, "name": "host"}},
@@ -31,6 +31,7 @@ def mounting(kind, source, **more):
         (mounting("bind", "/etc/ssl", read_only=True), START_FIRST),
         ({"deploy": {"restart_policy": {"delay": "500ms"}}}, START_FIRST),
         ({"deploy": {"update_config": {"parallelism": 2}}}, {**START_FIRST, "parallelism": 2}),
+        ({"deploy": {"replicas": 2}}, {**START_FIRST, "delay": "10s"}),
         ({"deploy": {"update_config": OWN}}, OWN),
         ({"ports": [{"published": 80, "target": 80, "mode": "host"}]}, ROLLBACK),
         ({"networks": {"outside": None}}, ROLLBACK),
@@ -45,12 +46,6 @@ def mounting(kind, source, **more):
 def test_a_service_gets_what_its_file_leaves_out_and_its_data_and_ports_allow(service, update):
     filled = with_safe_updates("shop", {"services": {"web": service}, **OBJECTS})
     assert filled["services"]["web"]["deploy"].get("update_config") == update
-
-
-def test_the_warning_names_only_services_that_the_defaults_take_down():
-    deploys = {"web": {"replicas": 2}, "db": {}, "api": {"replicas": 2, "update_config": DELAY}}
-    (warning,) = warn_of_unguarded("blue", "shop", {"services": {name: {"deploy": deploys[name]} for name in deploys}})
-    assert "all tasks of web. Set `clusters.blue.safe_updates: true`" in warning
 
 
 @pytest.mark.parametrize(

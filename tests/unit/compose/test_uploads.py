@@ -16,7 +16,7 @@ from tests.unit.compose.projects import SEED, prepare, services
 
 pytestmark = pytest.mark.usefixtures("compose_bin")
 
-CLUSTER = {"safe_updates": True, "https": {"email": "ops@shop.test"}}
+CLUSTER = {"https": {"email": "ops@shop.test"}}
 SHARED = '{labels: {metalswarm.shared: "true"}}'
 ADVICE = (
     "If two versions may use volume shop_media at once, as with uploads but not with a database, give it the label "

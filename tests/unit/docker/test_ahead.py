@@ -40,6 +40,7 @@ def engine(begin, tmp_path, monkeypatch):
     monkeypatch.setattr(type(ctx), "ssh", machine)
     for name, result in _RESULTS.items():
         monkeypatch.setattr(f"metalswarm.docker.engine.{name}", lambda *_, result=result, **__: result)
+    monkeypatch.setattr("metalswarm.docker.engine.within_limits", lambda run, ssh, daemon: daemon)
     ensure_engine(ctx, spec)
     return ctx, spec, machine
 

@@ -111,13 +111,13 @@ def test_a_unit_without_dockerd_is_refused() -> None:
 def test_an_engine_refuses_hosts_only_after_a_start_with_the_authorities_for_users() -> None:
     for_all, for_users = (bundle(bytes(32), "blue", 1) for bundle in (trusted, trusted_for_users))
     fields = {"package": "1", "configuration": "c", "unit": "u", "certificate": "c", "authority": "a"}
-    released, closed = json.dumps(fields), replace(Started(**fields), refuses_hosts=True)
+    released, closed = json.dumps(fields), Started(**fields)
     assert restart_reasons(released, closed) == ()
     assert not accepts_hosts(None, None), "a new engine"
     assert not accepts_hosts(closed.to_json(), for_users)
     assert accepts_hosts(released, for_all)
     assert accepts_hosts(released, for_users), "a run was killed before the restart"
-    assert accepts_hosts(Started(**fields).to_json(), for_users)
+    assert accepts_hosts(replace(closed, refuses_hosts=False).to_json(), for_users)
     assert accepts_hosts(closed.to_json(), for_all)
     assert accepts_hosts("{", for_users)
 

@@ -100,7 +100,8 @@ class _Reference:
 
     def _form(self, form: Schema) -> str:
         if "enum" in form or "const" in form:
-            return ", ".join(f"`{choice}`" for choice in form.get("enum") or [form["const"]])
+            choices = form.get("enum") or [form["const"]]
+            return ", ".join(f"`{'true' if choice is True else choice}`" for choice in choices)
         if path := self._paths.get(form.get("title", "")):
             return f"[map](#{path.replace('.', '').lower()})"
         if "at_least" in form.get("properties", ()):

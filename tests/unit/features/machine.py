@@ -193,7 +193,7 @@ class Machine:
             health.node = "id"
             return SimpleNamespace()
 
-        engine = SimpleNamespace(version="20.10.24", endpoint="", certificate="", not_after="", accepts_hosts=False)
+        engine = SimpleNamespace(version="20.10.24", endpoint="", certificate="", not_after="")
         imitated, run = (
             {"firewall.sh": self._firewall, "backup.sh": self._backups, "floating.sh": self._floating},
             HostScript.run,

@@ -189,6 +189,7 @@ def test_a_removal_leaves_nothing_or_changes_nothing(stack, machine, feature, ca
     stack.up({}, foreseen=not case.at_creation) if how == "edit" else stack.destroy()
     if how == "destroy":
         wanted = {path: content for path, content in wanted.items() if "watchdog" not in path and "runc" not in path}
+        wanted = {path: content for path, content in wanted.items() if "images" not in path and path != TIMER[1:]}
     assert machine.snapshot() == wanted
 
 

@@ -1,6 +1,5 @@
 from __future__ import annotations
 
-from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -43,7 +42,7 @@ def test_what_was_made_is_what_is_read(act, inputs) -> None:
     made = PROVIDER.create(inputs)
     assert made.id == "n1/g1/ready/docker/blue"
     spec = ensure.call_args.args[1]
-    assert (spec.authority, spec.ca, spec.version, spec.daemon) == ("blue", 1, "20.10.24*", {"mtu": 1450})
+    assert (spec.authority, spec.ca, spec.version, spec.daemon["mtu"]) == ("blue", 1, "20.10.24*", 1450)
     assert type(spec.daemon["mtu"]) is int, "daemon.json knows no whole floats"
     assert spec.access.host_key == KEY
     outs = arriving(made.outs)
@@ -133,51 +132,32 @@ def test_a_daemon_json_that_was_changed_by_hand_is_drift_until_it_is_written_aga
     assert not PROVIDER.diff("x", written, inputs).changes
 
 
-CLOSING = {"refuse_host_certificates": True}
-
-
 @pytest.fixture
 def released(born):
     return {key: value for key, value in born.items() if key != "refuses_hosts"}
 
 
-def test_an_engine_of_an_earlier_release_is_no_change_and_one_warning_names_the_edit(act, told, inputs, released):
-    seen = EngineStatus(True, True, REPORT.version, "active", accepts_hosts=True)
-    assert PROVIDER.read("x", act_reads(act, released, seen)).outs == released
-    assert not PROVIDER.diff("x", released, inputs).changes
-    assert not PROVIDER.diff("y", released, inputs).changes
-    (warning,) = told.warnings
-    assert "next: set `docker.refuse_host_certificates: true` in the stack file" in warning
-
-
-def test_the_edit_restarts_an_engine_once_and_can_be_removed(act, told, inputs, released) -> None:
+def test_an_engine_that_accepts_hosts_restarts_once(act, told, inputs, released) -> None:
     process.preview = Preview()
-    assert PROVIDER.diff("x", released, {**inputs, **CLOSING}).changes
+    assert PROVIDER.diff("x", released, inputs).changes
     assert any("restarts (to refuse the certificates of hosts)" in line for line in process.preview.report().lines)
-    ensure = act("metalswarm.docker.engine.ensure_engine", REPORT)
-    closed = arriving(PROVIDER.update("x", released, {**inputs, **CLOSING}).outs)
-    assert ensure.call_args.args[1].refuse_host_certificates
-    assert not PROVIDER.diff("x", closed, {**inputs, **CLOSING}).changes
+    act("metalswarm.docker.engine.ensure_engine", REPORT)
+    closed = arriving(PROVIDER.update("x", released, inputs).outs)
     assert not PROVIDER.diff("x", closed, inputs).changes
     assert not told.warnings
 
 
-def test_the_edit_leaves_new_kept_and_held_engines_alone(told, inputs, born, released) -> None:
-    assert not PROVIDER.diff("x", born, {**inputs, **CLOSING}).changes
-    assert not PROVIDER.diff("x", {**released, "keep": True}, {**inputs, **CLOSING, "keep": True}).changes
+def test_kept_and_held_engines_are_not_restarted_to_refuse_hosts(told, inputs, released) -> None:
+    assert not PROVIDER.diff("x", {**released, "keep": True}, {**inputs, "keep": True}).changes
     assert not told.warnings
-    assert not PROVIDER.diff("x", released, {**inputs, **CLOSING, "hold": "RMA"}).changes
+    assert not PROVIDER.diff("x", released, {**inputs, "hold": "RMA"}).changes
     assert told.warnings[0].startswith("n1: until its hold ends, Docker Engine accepts")
 
 
-def test_an_engine_that_is_found_to_accept_hosts_is_closed_by_the_edit(act, inputs, born) -> None:
-    act("metalswarm.docker.engine.ensure_engine", replace(REPORT, accepts_hosts=True))
-    after_lost_state = arriving(PROVIDER.create(inputs).outs)
+def test_an_engine_that_a_refresh_finds_to_accept_hosts_restarts(act, inputs, born) -> None:
     seen = EngineStatus(True, True, REPORT.version, "active", accepts_hosts=True)
     refreshed = arriving(PROVIDER.read("x", act_reads(act, born, seen)).outs)
-    for outs in (after_lost_state, refreshed):
-        assert not PROVIDER.diff("x", outs, inputs).changes
-        assert PROVIDER.diff("x", outs, {**inputs, **CLOSING}).changes
+    assert PROVIDER.diff("x", refreshed, inputs).changes
 
 
 def act_reads(act, born, seen):
@@ -250,20 +230,10 @@ def test_the_preview_accepts_a_store_that_the_host_may_have(inputs, born, versio
     assert PROVIDER.diff("x", {**born, "engine_version": version}, {**inputs, "daemon": snapshotter(enabled)}).changes
 
 
-@pytest.mark.parametrize(
-    ("running", "edit", "warns"),
-    [
-        ("26.1.5", {"version": "29.*"}, True),
-        ("26.1.5", {"version": "5:29.1.3-1"}, True),
-        ("26.1.5", {"package": "docker-ce", "version": "*"}, True),
-        ("26.1.5", {"version": "28.*"}, False),
-        ("26.1.5", {"daemon": {"debug": True}}, False),
-        ("26.1.5", {"version": "29.*", "daemon": {"default-ulimits": {"nofile": {"Soft": 9.0, "Hard": 9.0}}}}, False),
-        ("29.1.3", {"version": "29.5.*"}, False),
-    ],
-)
-def test_the_preview_warns_of_fewer_open_files(monkeypatch, inputs, born, running, edit, warns) -> None:
-    warnings = {}
-    monkeypatch.setattr(process, "say_once", warnings.__setitem__)
-    PROVIDER.diff("x", {**born, "engine_version": running}, {**inputs, **edit})
-    assert ("only 1024 files" in warnings.get("open files", "")) == warns
+def test_an_engine_that_was_stored_without_the_limits_restarts_once_to_get_them(inputs, born) -> None:
+    without = {key: value for key, value in born.items() if key != "keep_images"} | {"daemon": {"mtu": 1450.0}}
+    process.preview = Preview()
+    assert not PROVIDER.diff("x", without, inputs).replaces
+    shown = "\n".join(process.preview.report().lines)
+    assert "Docker Engine restarts (daemon.json: default-ulimits, log-driver)" in shown
+    assert "unused images are removed daily (keep_images: 3)" in shown

@@ -11,6 +11,7 @@ import pytest
 from metalswarm.components.internal.inputs import hook_inputs, host_inputs
 from metalswarm.docker.spec import EngineResult, EngineSpec
 from metalswarm.errors import ClusterError, HostError, HostFault, PlanRefused, SettingsError
+from metalswarm.features.plan import revision_outputs
 from metalswarm.machine.boot import BootResult
 from metalswarm.machine.records import Entry
 from metalswarm.machine.spec import MachineSpec
@@ -230,7 +231,8 @@ def test_a_preview_names_the_engines_that_restart_because_a_killed_change_is_tak
     for host, result in (("n1", EngineResult("26.1.5", "26.1", "c", "2100-01-01", "a", "")), ("n2", ValueError())):
         act("metalswarm.docker.engine.ensure_engine", result)
         name = next(name for name in registered(new) if name.startswith(f"DockerEngine {host}"))
-        olds = {**arriving(registered(old)[name].inputs), "engine_version": "20.10.24+dfsg1"}
+        olds = {**arriving(registered(old)[name].inputs), "engine_version": "20.10.24+dfsg1", "refuses_hosts": True}
+        olds |= revision_outputs("DockerEngine", olds)
         with nullcontext() if host == "n1" else pytest.raises(Unfinished):
             DockerEngineProvider().update(name, olds, arriving(registered(new)[name].inputs))
     end(killed=True)

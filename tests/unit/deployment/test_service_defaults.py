@@ -1,7 +1,8 @@
-"""The defaults that came after release 0.5: who gets them, and that they restart no service by themselves."""
+"""The defaults of services: who gets them, and that an engine's version restarts no service."""
 
 from __future__ import annotations
 
+import copy
 from pathlib import Path
 from typing import Any
 
@@ -9,8 +10,8 @@ import pytest
 
 from metalswarm.compose.deployment import deployment_of
 from metalswarm.compose.prepare import Prepared
-from metalswarm.compose.services.late_defaults import GRACE, MONITOR, SHORT_DELAY, START_INTERVAL, value_at
-from metalswarm.deployment.late_defaults import with_late_defaults
+from metalswarm.compose.previews.changes import StacksUpdate
+from metalswarm.deployment.start_interval import with_supported_start_intervals
 from tests.unit.compose.projects import SEED, prepare, services
 from tests.unit.compose.test_uploads import CLUSTER, application
 
@@ -32,26 +33,29 @@ services:
     deploy: {<<: *routed, update_config: {delay: 10s, monitor: 20s}}
 volumes: {data: }
 """
-AS_BEFORE, ALL = (None, None, None, "10s"), ("30s", "1s", "10s", "2s")
+ALL, WITHOUT_INTERVAL = ("30s", "1s", "10s", "2s"), ("30s", None, "10s", "2s")
 
 
 @pytest.fixture(scope="module")
 def prepared(tmp_path_factory: pytest.TempPathFactory) -> Prepared:
-    return prepare(tmp_path_factory.mktemp("project"), FILE, cluster={"safe_updates": True})
+    return prepare(tmp_path_factory.mktemp("project"), FILE)
 
 
 def deployed(prepared: Prepared, running=(), engines=("28.2.2",), restarts=()) -> dict[str, tuple[Any, ...]]:
     """Return grace period, start interval, monitor and delay of each service."""
     nodes = [{"Description": {"Engine": {"EngineVersion": version}}} for version in engines]
     stack = deployment_of(prepared.sources[-1], prepared.normal["shop"], SEED)
-    (stack,) = with_late_defaults([stack], prepared.late_defaults, running, nodes, restarts)
-    keys = [default.key for default in (GRACE, START_INTERVAL, MONITOR, SHORT_DELAY)]
-    return {name: tuple(value_at(own, key) for key in keys) for name, own in stack.document["services"].items()}
+    (stack,) = with_supported_start_intervals([stack], prepared.default_start_intervals, running, nodes, restarts)
+    return {name: durations(own) for name, own in stack.document["services"].items()}
 
 
-def site(image: str, container: dict[str, Any] | None = None, **spec: Any) -> dict[str, Any]:
-    template = {"ContainerSpec": {"Image": f"{image}@sha256:0", **(container or {})}}
-    return {"Spec": {"Name": "shop_site", "TaskTemplate": template, **spec}}
+def durations(service: dict[str, Any]) -> tuple[Any, ...]:
+    update, check = service["deploy"].get("update_config", {}), service.get("healthcheck", {})
+    return service.get("stop_grace_period"), check.get("start_interval"), update.get("monitor"), update.get("delay")
+
+
+def site(**check: int) -> dict[str, Any]:
+    return {"Spec": {"Name": "shop_site", "TaskTemplate": {"ContainerSpec": {"Healthcheck": check}}}}
 
 
 def test_a_new_service_gets_the_defaults_that_suit_it(prepared: Prepared) -> None:
@@ -66,23 +70,32 @@ def test_a_new_service_gets_the_defaults_that_suit_it(prepared: Prepared) -> Non
 
 
 def test_without_safe_updates_the_pace_stays_that_of_swarm(tmp_path: Path) -> None:
-    assert deployed(prepare(tmp_path, FILE))["site"] == ("30s", "1s", None, None)
+    assert deployed(prepare(tmp_path, FILE, cluster={"safe_updates": False}))["site"] == ("30s", "1s", None, None)
 
 
 def test_one_old_engine_keeps_the_start_interval_away(prepared: Prepared) -> None:
-    assert deployed(prepared, engines=("28.2.2", "20.10.24+dfsg1"))["site"] == ("30s", None, "10s", "2s")
+    found = deployed(prepared, engines=("28.2.2", "20.10.24+dfsg1"))
+    assert (found["site"], found["own"][1]) == (WITHOUT_INTERVAL, "4s")
 
 
-def test_a_running_service_gets_them_only_with_new_tasks(prepared: Prepared) -> None:
-    assert deployed(prepared, [site("app:2")])["site"] == AS_BEFORE
-    assert deployed(prepared, [site("app:1")])["site"] == ALL
-    assert deployed(prepared, [site("app:2")], restarts=["shop_site"])["site"] == ALL
+def test_after_an_upgrade_of_the_engines_a_service_gets_the_start_interval_with_its_next_tasks(prepared) -> None:
+    assert deployed(prepared, [site()])["site"] == WITHOUT_INTERVAL
+    assert deployed(prepared, [site()], restarts=["shop_site"])["site"] == ALL
 
 
-def test_an_unchanged_service_keeps_them_even_if_an_old_engine_has_joined(prepared: Prepared) -> None:
-    container = {"StopGracePeriod": 30 * 10**9, "Healthcheck": {"StartInterval": 10**9}}
-    running = site("app:2", container, UpdateConfig={"Monitor": 10 * 10**9, "Delay": 2 * 10**9})
-    assert deployed(prepared, [running], engines=("24.0.9",))["site"] == ALL
+def test_an_unchanged_service_keeps_it_even_if_an_old_engine_has_joined(prepared: Prepared) -> None:
+    assert deployed(prepared, [site(StartInterval=10**9)], engines=("24.0.9",))["site"] == ALL
+
+
+def test_the_preview_names_the_restart_of_a_service_that_was_deployed_without_the_defaults(prepared) -> None:
+    now = prepared.plan(SEED)
+    last = copy.deepcopy(now)
+    last["shop"]["digest"] = "of an earlier release"
+    del last["shop"]["services"]["shop_site"]["stop_grace_period"]
+    assert (
+        "tasks of service shop_site are replaced, 1 at a time (stop_grace_period)"
+        in StacksUpdate(last, now).additions()
+    )
 
 
 def test_a_migration_that_must_not_restart_has_one_attempt(tmp_path: Path) -> None:
