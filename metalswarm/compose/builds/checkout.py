@@ -7,7 +7,7 @@ import shutil
 import subprocess
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from pathlib import Path
+from pathlib import Path, PurePath
 
 _SECONDS = 120
 
@@ -45,8 +45,11 @@ def read_checkout(directory: Path) -> Checkout:
         return Checkout()
     if _git(directory, "config", "-z", "--bool", "core.fileMode") != ["false"]:
         executable = {}
-    ignored = _git(directory, "ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory")
-    return Checkout(frozenset(converted), executable, frozenset(path.rstrip("/") for path in ignored), tracked)
+    folders = {str(parent) for path in {*map(os.path.dirname, tracked)} for parent in PurePath(path, "file").parents}
+    submodules = [f"{folder}/" for folder in folders - {"."} if (directory / folder / ".git").exists()]
+    others = ("ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory")
+    ignored = (top + path.rstrip("/") for top in ("", *submodules) for path in _git(directory / top, *others))
+    return Checkout(frozenset(converted), executable, frozenset(ignored), tracked)
 
 
 def _git(directory: Path, *arguments: str, given: bytes = b"") -> list[str]:

@@ -12,6 +12,7 @@ from metalswarm.compose.checking.conversion_checks import check_conversion
 from metalswarm.compose.checking.definition_checks import check_files, check_objects, check_service
 from metalswarm.compose.checking.following_checks import check_followers, warn_of_scattered
 from metalswarm.compose.checking.label_checks import find_unknown_labels
+from metalswarm.compose.checking.log_checks import check_log_options
 from metalswarm.compose.checking.overlay_size import check_overlay_sizes
 from metalswarm.compose.generated.proxy import is_traefik
 from metalswarm.compose.services.min_replicas import check_minimum
@@ -57,6 +58,7 @@ def check_stacks(
     for service in services:
         check_service(service)
         check_conversion(service)
+        check_log_options(service, fleet)
         notes += check_minimum(service)
         if label := _awaited_label(service):
             notes.append(f"{service.stack.name}: {service.name} runs on no host until one gets the label {label}")

@@ -118,6 +118,19 @@ def test_a_build_that_may_need_a_withheld_file_is_refused_until_a_line_decides(t
 
 
 @with_compose
+def test_files_that_a_submodule_ignores_stay_out(tmp_path):
+    def git(directory: Path, *arguments: str) -> None:
+        options = ["-c", "user.name=test", "-c", "user.email=test@example.net", "-c", "protocol.file.allow=always"]
+        subprocess.run(["git", *options, *arguments], cwd=directory, check=True, capture_output=True)
+
+    repository(tmp_path / "library", {".gitignore": "token"})
+    git(tmp_path / "library", "commit", "-m", "first")
+    repository(tmp_path / "app", WEB)
+    git(tmp_path / "app", "submodule", "add", str(tmp_path / "library"), "shop/lib")
+    assert context(built(tmp_path / "app", {"lib/shop/token": "made-up"})) == {"lib/shop/.gitignore"}
+
+
+@with_compose
 def test_a_generated_directory_brings_no_secret_with_it(tmp_path):
     repository(tmp_path, WEB | {".gitignore": "dist", "dist/app.js": "1", "dist/.env": "A=b", "dist/key": KEY})
     assert context(built(tmp_path, {".dockerignore": "!dist"})) == {"dist/app.js"}

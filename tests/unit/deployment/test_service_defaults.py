@@ -12,7 +12,7 @@ from metalswarm.compose.deployment import deployment_of
 from metalswarm.compose.prepare import Prepared
 from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.deployment.start_interval import with_supported_start_intervals
-from tests.unit.compose.projects import SEED, prepare, services
+from tests.unit.compose.projects import SEED, prepare, refusals, services
 from tests.unit.compose.test_uploads import CLUSTER, application
 
 pytestmark = pytest.mark.usefixtures("compose_bin")
@@ -50,7 +50,7 @@ def deployed(prepared: Prepared, running=(), engines=("28.2.2",), restarts=()) -
 
 
 def durations(service: dict[str, Any]) -> tuple[Any, ...]:
-    update, check = service["deploy"].get("update_config", {}), service.get("healthcheck", {})
+    update, check = service.get("deploy", {}).get("update_config", {}), service.get("healthcheck", {})
     return service.get("stop_grace_period"), check.get("start_interval"), update.get("monitor"), update.get("delay")
 
 
@@ -107,3 +107,13 @@ def test_a_job_that_starts_together_with_its_database_keeps_its_retries(tmp_path
     text = "services: {db: {image: db}, seed: {image: app, restart: 'no', depends_on: [db]}}"
     seed = services(prepare(tmp_path, text, cluster=CLUSTER, compose=True))["seed"]
     assert seed["deploy"]["restart_policy"]["max_attempts"] == 10
+
+
+def test_log_options_that_the_default_driver_lacks_are_refused(tmp_path: Path) -> None:
+    def logging(keys: str) -> str:
+        return f"services: {{web: {{image: app, logging: {{{keys}}}}}}}"
+
+    (refusal,) = refusals(tmp_path, logging("options: {tag: shop, max-size: 1m}"))
+    assert "has tag, which the default log driver `local` refuses" in refusal
+    for keys in ("options: {max-size: 1m, mode: non-blocking}", "driver: json-file, options: {tag: shop}"):
+        assert services(prepare(tmp_path, logging(keys)))["web"]["logging"]["options"]

@@ -110,9 +110,8 @@ def test_the_key_changes_only_stacks_with_labels(tmp_path):
         return preview(prepare(tmp_path, text), prepare(tmp_path, text, https=HTTPS))
 
     assert enabling(WEB % "init: true") == ["service https_proxy starts"]
-    assert (
-        "shop_web stops, then starts again (deploy.labels, networks)" in enabling(deploy(f"labels: {{{TRAEFIK}}}"))[0]
-    )
+    lines = enabling(deploy(f"labels: {{{TRAEFIK}}}"))
+    assert "shop_web are replaced, 1 at a time (deploy.labels, networks)" in lines[0]
     assert "no proxy serves the domain of web" in prepare(tmp_path, domain()).notes[0]
 
 
