@@ -38,10 +38,10 @@ def refused(last: dict[str, Any], now: dict[str, Any]) -> list[str]:
 
 
 @pytest.mark.parametrize("name", ["simple", "adapted"])
-def test_a_stack_that_means_the_same_is_not_refused_and_its_reading_deploys_nothing(tmp_path: Path, name: str) -> None:
+def test_a_stack_that_means_the_same_is_neither_refused_nor_restarted(tmp_path: Path, name: str) -> None:
     last, now = plans(tmp_path, name)
     assert not refused(last, now)
-    assert not StacksUpdate(last, now).changed
+    assert not StacksUpdate(last, now).restarted
 
 
 def test_the_preview_names_a_restart_that_loses_nothing(tmp_path: Path) -> None:
