@@ -98,6 +98,7 @@ nav:
       - failures/lost-cluster.md
   - Security:
       - security/credentials.md
+      - security/closed-ports.md
       - security/firewall.md
       - security/private-network.md
       - security/ssh-keys.md

@@ -11,6 +11,7 @@ __all__ = [
     "ArtifactArgs",
     "BackupArgs",
     "BmcArgs",
+    "ClosedPortsArgs",
     "ClusterArgs",
     "ConsulArgs",
     "DiskArgs",
@@ -74,8 +75,16 @@ class BmcArgs(TypedDict, total=False):
     system: Input[str | int | None]
 
 
+class ClosedPortsArgs(TypedDict, total=False):
+    admins: Input[Sequence[str]]
+    containers: Input[Sequence[int | Literal["bmc"]]]
+    enabled: Input[bool]
+    members: Input[Sequence[str]]
+
+
 class ClusterArgs(TypedDict, total=False):
     backup: Input[BackupArgs]
+    closed_ports: Input[ClosedPortsArgs | None]
     consul: Input[ConsulArgs]
     firewall: Input[FirewallArgs | None]
     floating: Input[FloatingArgs | None]
@@ -390,6 +399,7 @@ class SwarmArgs(TypedDict, total=False):
 class SwarmClusterArgs(TypedDict, total=False):
     address_pool: Input[str]
     backup: Input[BackupArgs]
+    closed_ports: Input[ClosedPortsArgs | None]
     data_path_port: Input[int]
     firewall: Input[FirewallArgs | None]
     floating: Input[FloatingArgs | None]

@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Protocol, runtime_checkable
+from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
 
 from metalswarm.advice import unreachable_leaver
 from metalswarm.cluster.rollout_state.departures import Departures
@@ -204,6 +204,8 @@ class Context:
     :ivar declared_minimums: called with the context and a cluster. Returns the minimum of healthy replicas that the
         Compose files of this update give each service.
     :ivar saved_host_key: returns a host's SSH key in the stack's state. A host without one was never set up.
+    :ivar saved_members: returns the `Member` of each host that is in a cluster in the stack's state; none if
+        that cannot be read.
     :ivar expected_host_key: returns the key from earlier runs for a host that this run has not pinned yet.
     :ivar revoked_keys: returns the SSH keys that the stack has revoked, as `FleetPlan` stores them.
     """
@@ -225,6 +227,7 @@ class Context:
         default=lambda *_: {}, repr=False, compare=False, kw_only=True
     )
     saved_host_key: Callable[[str], str | None] = field(default=lambda host: None, repr=False, compare=False)
+    saved_members: Callable[[], Mapping[str, Any]] = field(default=dict, repr=False, compare=False, kw_only=True)
     revoked_keys: Callable[[], Mapping[str, str]] = field(default=dict, repr=False, compare=False)
     expected_host_key: Callable[[str], str | None] = field(default=lambda host: None, repr=False, compare=False)
 
@@ -242,6 +245,7 @@ class Context:
         known_guid: Callable[[str], str] = lambda host: "",
         slots: RolloutSlots | None = None,
         revoked_keys: Callable[[], Mapping[str, str]] = dict,
+        saved_members: Callable[[], Mapping[str, Any]] = dict,
     ) -> Context:
         """Make a context. Connections are made at first use.
 
@@ -256,7 +260,18 @@ class Context:
         if slots:
             slots.follow(RegistrationsFile(pools.folder, fleet.owner))
         pins = {} if pins is None else pins
-        return cls(fleet, credentials, run, pools, pins, replaced, settled, known_guid, revoked_keys=revoked_keys)
+        return cls(
+            fleet,
+            credentials,
+            run,
+            pools,
+            pins,
+            replaced,
+            settled,
+            known_guid,
+            revoked_keys=revoked_keys,
+            saved_members=saved_members,
+        )
 
     @property
     def folder(self) -> Path:

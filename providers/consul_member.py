@@ -13,7 +13,7 @@ from pulumi.dynamic import Resource
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.pki.renewal import CONSUL_RENEW_DAYS, is_due
 from metalswarm.providers.leaving import cluster_is_destroyed, last_is_given_up, leave_swarm
-from metalswarm.providers.members import dismiss_host
+from metalswarm.providers.members import admit_host, dismiss_host
 from metalswarm.providers.properties import spec_of
 from metalswarm.providers.resource import HostResource
 from metalswarm.runtime.provider.process import process
@@ -39,6 +39,8 @@ class ConsulMemberProvider(HostResource):
         from metalswarm.rollout.rolling import Layer, rolling
 
         ctx, spec = process.ctx(str(props["owner"])), spec_of(MemberSpec, props)
+        if not before.get("node_id"):
+            admit_host({}, props)
         with rolling(ctx, spec.host, spec.access, Layer.CONSUL) as disrupt:
             report = ensure_member(ctx, replace(spec, known=bool(before.get("node_id"))), disrupt=disrupt)
         dismiss_host(props)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 from collections.abc import Callable, Mapping
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -19,15 +20,15 @@ from metalswarm.paths import is_file
 from metalswarm.providers.applied_settings import AppliedSettings
 from metalswarm.runtime.command.cli_process import find_cli
 from metalswarm.runtime.command.selected import for_stack
+from metalswarm.runtime.command.state_members import read_unencrypted
 from metalswarm.runtime.program.contents import update_contents
 from metalswarm.runtime.program.destroying import describe_destroy
 from metalswarm.runtime.program.internals import parallel_operations
 from metalswarm.runtime.program.settle import settle
 from metalswarm.runtime.provider.unsaved import warnings
 from metalswarm.runtime.server import SECRECY
-from metalswarm.settings.checking.exposure import exposure_warnings
 from metalswarm.settings.codec import encode
-from metalswarm.settings.load import load_fleet, warn_of_ignored
+from metalswarm.settings.load import load_fleet, refuse_ignored_keys
 from metalswarm.settings.secrets.secrecy import Secrecy
 from metalswarm.settings.spec import Fleet
 
@@ -48,12 +49,12 @@ def read_settings(document: Any, secrecy: Secrecy | None = None) -> tuple[Fleet,
     owner = f"{pulumi.get_project()}/{pulumi.get_stack()}"
     try:
         _refuse_watch()
-        fleet = load_fleet(document, root=Path.cwd(), owner=owner)
+        refuse_ignored_keys(Path(f"Pulumi.{pulumi.get_stack()}.yaml"))
+        fleet = load_fleet(document, root=Path.cwd(), owner=owner, unencrypted=partial(read_unencrypted, owner))
         secrets = read_secrets(fleet)
         envrc = Path(".envrc").read_text(encoding="utf-8") if is_file(Path(".envrc")) else ""
-        ignored = warn_of_ignored(Path(f"Pulumi.{pulumi.get_stack()}.yaml"))
         of_shell = advice(fleet, os.environ, parallel_operations(), envrc)
-        for line in (*ignored, *exposure_warnings(fleet), *of_shell, *warnings(fleet)):
+        for line in (*of_shell, *warnings(fleet)):
             pulumi.log.warn(for_stack(secrecy.masked(line), pulumi.get_stack()))
     except MetalError as error:
         raise pulumi.RunError(for_stack(secrecy.masked(str(error)), pulumi.get_stack())) from None

@@ -39,6 +39,7 @@ def consul(
     from metalswarm.consul.connect import leader_api
     from metalswarm.consul.secrets import create_user_token
     from metalswarm.consul.spec import HTTPS_PORT, MemberSpec
+    from metalswarm.features.closed_ports.workstation import admit_workstation
     from metalswarm.pki.authority import trusted
     from metalswarm.project.stack import project_folder
     from metalswarm.settings.access import with_port
@@ -51,6 +52,8 @@ def consul(
         # Includes the next CA, so that the variables work during a CA rotation.
         authorities = trusted(ctx.credentials.seeds(), id_, spec.identity.ca)
         access = ctx.access(server)
+        if not access.outer:
+            admit_workstation(ctx, [server])
         # The API listens only inside a private network.
         address = "127.0.0.1" if access.outer else access.address
         folder = project_folder() / ".metalswarm" / "consul" / f"{ctx.fleet.owner.replace('/', '.')}.{cluster}"

@@ -65,6 +65,7 @@ def context(
     if not (force or show or certs):
         _refuse_foreign(meta_folder / "meta.json", name, fleet.owner, cluster)
     authority = Authority.of(credentials.seeds(), spec.id, spec.identity.ca)
+    _admit(fleet, credentials, spec, stack)
     endpoint, answered = _endpoint(fleet, spec, authority)
     if floating := next((one for one in candidates(fleet, spec.id).values() if one.api), None):
         at = with_port(floating.address, floating.api)
@@ -182,6 +183,28 @@ def write_private(folder: Path, files: Mapping[str, str]) -> None:
         except BaseException:
             Path(path).unlink(missing_ok=True)
             raise
+
+
+def _admit(fleet: Fleet, credentials: Credentials, cluster: ClusterSpec, stack: str | None) -> None:
+    """Have the managers open their API to this machine, if one of them drops its packets."""
+    from metalswarm.cli.interrupt import begin_run
+    from metalswarm.features.closed_ports.workstation import admit_workstation
+    from metalswarm.parallel import in_parallel
+    from metalswarm.project.stack import Stack, open_context
+
+    managers = [name for name in cluster.managers if not fleet.hosts[name].hold]
+    silent = in_parallel(lambda name: _times_out(fleet.hosts[name].access.own_address, cluster.swarm.port), managers)
+    if hosts := [name for name in managers if silent[name]]:
+        with open_context(fleet, credentials, begin_run(), Stack(stack)) as ctx:
+            admit_workstation(ctx, hosts)
+
+
+def _times_out(address: str, port: int) -> bool:
+    try:
+        socket.create_connection((address, port), timeout=_ASK_SECONDS).close()
+    except OSError as error:
+        return isinstance(error, TimeoutError)
+    return False
 
 
 def _endpoint(fleet: Fleet, cluster: ClusterSpec, authority: Authority) -> tuple[str, bool]:

@@ -40,7 +40,6 @@ __all__ = ["app"]
 
 app = typer.Typer()
 
-_ASKED = 3
 _INVENTORY_NOTES = {"defaults": "`protocol: auto` uses Redfish if a BMC answers it, otherwise IPMI."}
 _STACK_NOTES = {
     "clusters": "The address pool cannot be changed later.",
@@ -244,7 +243,7 @@ def _create_stack(request: _Request) -> None:
 
             entries, key = name_hosts(entries)
         settings = _with_new_inventory(request, request.source or entries)
-    protection = _protect(settings, key)
+    protection = _describe_protection(settings.fleet)
     texts |= settings.files
     texts[stack_file] = settings_text("stack", settings.document, stack_file, request.heading, notes=_STACK_NOTES)
     by_hand = []
@@ -255,26 +254,11 @@ def _create_stack(request: _Request) -> None:
     _finish(request, [*settings.remarks, *(f"wrote {file}" for file in texts), *protection, *steps], commands, key)
 
 
-def _protect(settings: _FirstSettings, key: Key | None) -> list[str]:
-    """Add this workstation to the firewall of a cluster on public addresses, and describe the protection.
-
-    :param key: that the hosts have accepted; None if they were not asked.
-    """
-    cluster = next((one for one in settings.fleet.clusters.values() if one.private_network), None)
-    if cluster is None:
-        return []
-    apis = "To reach the API of Docker without SSH, add your address to `firewall.admins`."
-    # A host with a BMC may be off.
-    running = [host.access for host in settings.fleet.members(cluster.id) if not (host.bmc or host.hold)]
-    if key and running:
-        from metalswarm.project.setup.workstation import seen_address
-
-        address = seen_address(running[:_ASKED], key)
-        settings.document["clusters"][cluster.name]["firewall"]["admins"] = [address]
-        apis = f"Only this machine ({address}) also reaches the API of Docker."
+def _describe_protection(fleet: Fleet) -> list[str]:
     return [
-        f"{cluster.name}: has public addresses, so it gets a private network and a firewall",
-        f"  SSH and published ports stay open to all. {apis}",
+        f"{cluster.name}: has public addresses, so it gets a private network. SSH and published ports stay open to all"
+        for cluster in fleet.clusters.values()
+        if cluster.private_network
     ]
 
 

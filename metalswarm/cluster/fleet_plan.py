@@ -9,6 +9,7 @@ from graphlib import CycleError, TopologicalSorter
 from typing import Any
 
 from metalswarm.cluster.quorum import Judgement, Membership, Refusal, judge, membership
+from metalswarm.settings.access import is_loopback
 from metalswarm.settings.checking.networks import network_conflicts
 from metalswarm.settings.codec import encode, pack, unpack
 from metalswarm.settings.sections.consul_release import unsupported_change
@@ -156,7 +157,10 @@ def _relevant(plan: FleetPlan) -> tuple[Any, ...]:
         for name, host in fleet.hosts.items()
     }
     clusters = {name: (encode(spec), plan.membership(name)) for name, spec in fleet.clusters.items()}
-    return hosts, clusters, [(boot.place, boot.interface) for boot in fleet.boot], plan.stacks, plan.released
+    # Members keep their containers from these.
+    bmcs = (host.bmc for host in (*fleet.hosts.values(), *fleet.unmanaged.values()) if clusters)
+    places = {bmc.place for bmc in bmcs if bmc and not is_loopback(bmc.address)}
+    return hosts, clusters, places, [(boot.place, boot.interface) for boot in fleet.boot], plan.stacks, plan.released
 
 
 def judge_clusters(old: FleetPlan, new: FleetPlan) -> dict[str, Judgement]:

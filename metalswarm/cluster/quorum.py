@@ -354,8 +354,11 @@ def _private_network(old: Membership, new: Membership) -> list[Refusal]:
         f"private_network is fixed when a cluster is created (is {was or 'off'}, wanted {wanted or 'off'}), because "
         "Swarm managers and Consul servers cannot change their addresses"
     )
+    # The default depends on the hosts' addresses, so the stack file may have no old value.
+    switch = f"give the cluster `private_network: {'true' if was else 'false'}`"
+    keep = "restore the old value" if was and wanted else switch
     way = (
-        "restore the old value. To change it, create a new cluster with the new value, deploy the services and restore "
+        f"{keep}. To change it, create a new cluster with the new value, deploy the services and restore "
         "their volumes there, and then move the hosts to it"
     )
     return [Refusal(Rule.BIRTH, reason, way, final=True)]

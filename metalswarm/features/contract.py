@@ -183,12 +183,14 @@ class MemberChange:
     """A host that takes or gives up its place in a cluster.
 
     :ivar former: reads the members of all clusters from the state.
+    :ivar features: the values that the host has in the state; None for a new host, and for a departure.
     """
 
     cluster: str
     host: str
     former: Callable[[], Mapping[str, Member]]
     warn: Callable[[str], None]
+    features: Mapping[str, Any] | None = None
 
 
 class Step(ABC):

@@ -52,6 +52,10 @@ class MemberLists(ABC):
     def _check(self, ctx: Context, ssh: Ssh) -> None:  # noqa: B027
         """Refuse a member before a join."""
 
+    def _also_has_list(self, ctx: Context, host: str) -> bool:
+        """Return True for a joining host that may have a list, and that this run may not change otherwise."""
+        return False
+
     def begin(self, fleet: Fleet, read: Callable[[], Mapping[str, Member]]) -> Self:
         """Learn the members in the state, once."""
         with self._guard:
@@ -108,8 +112,9 @@ class MemberLists(ABC):
         if not any(self.feature in fleet.hosts[name].features for name in former | wanted if name in fleet.hosts):
             return
         running = {name for name, host in fleet.hosts.items() if host.power is PowerState.ON}
+        joining = {name for name in (wanted - former) & running if self._also_has_list(ctx, name)}
         with self._guard:
-            hosts = sorted((former & (running | self._leaving.keys())) | (wanted & self._sent))
+            hosts = sorted((former & (running | self._leaving.keys())) | (wanted & self._sent) | joining)
             # A host that is being reinstalled is silent or has a new key. It gets its list when it is ready again.
             must_answer = running - (wanted & (self._departed - self._sent))
 

@@ -1,5 +1,5 @@
 # Prints the packet filter, addresses and listening ports of a host.
-# Arguments: address of the host, interface of the swarm. An nft chain of iptables is in the table `ip filter`.
+# Arguments: address of the host, interface of the swarm. An nft chain of iptables is in the table `ip filter` or `ip mangle`.
 # shellcheck shell=sh
 
 address=$1
@@ -14,7 +14,7 @@ chain() {
   nft list chains 2>/dev/null | awk -v word="$1" '
     $1 == "table" {table = $2 " " $3}
     $1 == "chain" {chain = $2}
-    /hook input/ && index($0, word) && table !~ /^ip6? filter$/ && table !~ / (firewalld|metalswarm_floating)$/ {
+    /hook input/ && index($0, word) && table !~ /^ip6? (filter|mangle)$/ && table !~ / (firewalld|metalswarm_floating)$/ {
       print table, chain; exit
     }'
 }

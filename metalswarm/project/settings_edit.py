@@ -76,12 +76,12 @@ class StackSettings:
                 draft = program_draft(fleet, _servers(fleet, state, folder), count_data(fleet, folder))
                 urns = (one["urn"] for one in state["deployment"]["resources"] if one["type"].endswith(":Swarm"))
                 return cls(found.name, path, (), draft, Program(draft, {urn.rpartition("::")[2] for urn in urns}))
-            if document:
+            if document is not None:
                 raise SettingsError(
                     [f"{path.name}: has no hosts, and the program's hosts are known only after its first update"],
                     next_step="`pulumi up`",
                 )
-        fleet = load_stack(data, path.name, root=folder, owner=found.owner)
+        fleet = load_stack(data, path.name, root=folder, owner=found.owner, unencrypted=found.unencrypted)
         intent = read_intent(with_includes(document, folder, Problems()), Problems())
         names = document.get("include") or []
         includes = tuple(folder / file for file in ([names] if isinstance(names, str) else names))
@@ -102,7 +102,10 @@ class StackSettings:
             for path, (_, after) in changed.items():
                 write_file(path.resolve(), after)
             folder = self.path.parent
-            load_stack_file(self.path, root=folder, owner=Stack(self.stack, folder).owner, decrypt=decrypt_settings)
+            stack = Stack(self.stack, folder)
+            load_stack_file(
+                self.path, root=folder, owner=stack.owner, decrypt=decrypt_settings, unencrypted=stack.unencrypted
+            )
         except BaseException:
             restore_files(changed)
             raise

@@ -24,6 +24,7 @@ from metalswarm.commands.status.last_update import (
 from metalswarm.compat.releases import newer_state_warning
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault, SettingsError
+from metalswarm.features.saved_members import members_in, unencrypted_clusters
 from metalswarm.local.local_files import check_data, is_locked
 from metalswarm.logs.debug_log import hide_arguments
 from metalswarm.machine.records import HostKeys, HostRecords
@@ -36,7 +37,7 @@ from metalswarm.project.pulumi_cli import (
     pulumi_path,
     selected_stack,
 )
-from metalswarm.settings.load import load_fleet
+from metalswarm.settings.load import Unencrypted, load_fleet
 from metalswarm.settings.reading.in_code import gives_hosts
 from metalswarm.settings.secrets.credentials import Credentials, secret_names
 from metalswarm.settings.secrets.saved_secrets import has_secrets, revealed
@@ -96,6 +97,10 @@ class Stack:
         hide_arguments()
         return revealed(state, self._ask("stack", "export", "--show-secrets"))
 
+    def unencrypted(self) -> set[str]:
+        """Return the ids of the clusters that run without a private network."""
+        return unencrypted_clusters(members_in(self.state()))
+
     def history(self) -> list[dict[str, Any]]:
         """Return the last 100 operations on the stack, the newest first."""
         return list(self._ask("stack", "history", "--json", "--page-size", "100"))
@@ -128,7 +133,7 @@ def open_stack(stack: str | None = None, *, root: Path | None = None) -> tuple[F
     :raises SettingsError: no project, no stack, wrong passphrase, or invalid settings.
     """
     found = Stack(stack, root)
-    return _fleet(found, found.config())
+    return _fleet(found, found.config(), found.unencrypted)
 
 
 @dataclass(frozen=True)
@@ -218,7 +223,7 @@ def _without_state(folder: Path, stack: str | None, cause: SettingsError) -> tup
             config = found.config(PULUMI_BACKEND_URL=f"file://{backend}")
         except SettingsError:
             raise cause from None
-    fleet, credentials = _fleet(found, config)
+    fleet, credentials = _fleet(found, config, tuple)
     try:
         credentials.check(secret_names(fleet, contacted=True))
     except SettingsError:
@@ -227,14 +232,14 @@ def _without_state(folder: Path, stack: str | None, cause: SettingsError) -> tup
     return fleet, credentials
 
 
-def _fleet(stack: Stack, config: Mapping[str, str]) -> tuple[Fleet, Credentials]:
+def _fleet(stack: Stack, config: Mapping[str, str], unencrypted: Unencrypted) -> tuple[Fleet, Credentials]:
     credentials = Credentials.from_config(config, os.environ)
     document = json.loads(config.get("metalswarm:fleet") or "null")
     in_program = not gives_hosts(document, stack.folder)
     if in_program and (fleet := fleet_of_program(stack.state())):
         return fleet, credentials
     try:
-        return load_fleet(document, root=stack.folder, owner=stack.owner), credentials
+        return load_fleet(document, root=stack.folder, owner=stack.owner, unencrypted=unencrypted), credentials
     except SettingsError as error:
         if in_program and document is not None:
             error.next_step = "if the program defines the hosts, run `pulumi up` first: commands use its last update"
@@ -268,6 +273,7 @@ def open_context(fleet: Fleet, credentials: Credentials, run: Run, stack: Stack 
         # An unreadable state must raise its error again, because an unknown GUID is no permission.
         known_guid=lambda host: saved_guid(state or stack.state(), host),
         revoked_keys=lambda: saved_revocations(state),
+        saved_members=cache(lambda: members_in(state)),
     )
 
 

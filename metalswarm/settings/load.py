@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -12,7 +12,7 @@ from metalswarm.errors import SettingsError
 from metalswarm.paths import is_file
 from metalswarm.settings.checking.boot import resolve_boot, resolve_install, resolve_systems, with_boot_files
 from metalswarm.settings.checking.checks import check, purpose_of
-from metalswarm.settings.checking.exposure import exposure_warnings
+from metalswarm.settings.checking.exposure import has_public_address
 from metalswarm.settings.checking.link_warnings import network_warnings
 from metalswarm.settings.checking.links import resolve_network
 from metalswarm.settings.models.features import feature_modules, feature_values, with_derived
@@ -31,6 +31,7 @@ from metalswarm.settings.reading.parse import Intent, check_text, read_intent, w
 from metalswarm.settings.reading.yaml_files import StackLoader, read_yaml
 from metalswarm.settings.secrets.seeds import with_seed
 from metalswarm.settings.sections.consul_release import BUILT_IN
+from metalswarm.settings.sections.private_network import PrivateNetwork
 from metalswarm.settings.sections.renamed import Renamed
 from metalswarm.settings.spec import (
     Artifact,
@@ -50,12 +51,13 @@ from metalswarm.settings.spec import (
 __all__ = [
     "FLEET_KEY",
     "Decrypt",
+    "Unencrypted",
     "fleet_of",
     "load_fleet",
     "load_stack",
     "load_stack_file",
+    "refuse_ignored_keys",
     "resolve",
-    "warn_of_ignored",
 ]
 
 
@@ -70,7 +72,11 @@ _NOTHING = HostIntent()
 _OF_EITHER = ("power_restore", "boot_device", "boot_mode")
 
 
-def resolve(intent: Intent, inventory: Inventory, owner: str) -> Fleet:
+Unencrypted = Callable[[], Collection[str]]
+"""Returns the ids of the clusters that run without a private network, which they cannot get later."""
+
+
+def resolve(intent: Intent, inventory: Inventory, owner: str, unencrypted: Unencrypted = tuple) -> Fleet:
     """Build the fleet from settings without problems."""
     limits = _checked(intent.limits)
     ready = _checked(intent.ready)
@@ -78,7 +84,9 @@ def resolve(intent: Intent, inventory: Inventory, owner: str) -> Fleet:
     for pool in intent.pools.values():
         members[_checked(pool).cluster].update(_checked(pool).hosts)
     clusters = {
-        name: _cluster(name, _checked(model), members[name], intent.seed_number)
+        name: _cluster(
+            name, _checked(model), members[name], intent.seed_number, _tunnels(name, intent, inventory, unencrypted)
+        )
         for name, model in intent.clusters.items()
     }
     hosts = {
@@ -110,11 +118,27 @@ def resolve(intent: Intent, inventory: Inventory, owner: str) -> Fleet:
     return with_derived(fleet)
 
 
-def _cluster(name: str, model: ClusterModel, members: set[str], seed_number: int) -> ClusterSpec:
+def _tunnels(name: str, intent: Intent, inventory: Inventory, unencrypted: Unencrypted) -> PrivateNetwork | None:
+    """Return the private network of a cluster. Without a setting, a new one with a public address has it."""
+    model = _checked(intent.clusters[name])
+    # With `swarm.interface`, the user has chosen the swarm's network.
+    if "private_network" in model.model_fields_set or model.swarm.interface:
+        return model.private_network
+    pools = (pool for pool in intent.pools.values() if pool and pool.cluster == name)
+    hosts = ((inventory.facts[host].access, pool.network) for pool in pools for host in pool.hosts)
+    is_public = any(
+        has_public_address(access, resolve_network(network, access, intent.boot.values()) if network else None)
+        for access, network in hosts
+    )
+    return PrivateNetwork() if is_public and (model.id or name) not in unencrypted() else None
+
+
+def _cluster(
+    name: str, model: ClusterModel, members: set[str], seed_number: int, tunnels: PrivateNetwork | None
+) -> ClusterSpec:
     managers = tuple(model.managers)
     nodes = model.manager.nodes if model.manager.nodes is not None else model.managers
     servers = tuple(model.consul.servers if model.consul.servers is not None else managers)
-    tunnels = model.private_network
     return ClusterSpec(
         id=model.id or name,
         name=name,
@@ -225,7 +249,13 @@ _TOP_LEVEL_KEY = re.compile(r"^([A-Za-z][\w.:-]*):(?!\S)", re.MULTILINE)
 
 
 def load_fleet(
-    document: Mapping[str, Any] | None, *, root: Path, owner: str, warnings: list[str] | None = None, stack: str = ""
+    document: Mapping[str, Any] | None,
+    *,
+    root: Path,
+    owner: str,
+    warnings: list[str] | None = None,
+    stack: str = "",
+    unencrypted: Unencrypted = tuple,
 ) -> Fleet:
     """Read the settings with their included files and inventories, and check everything.
 
@@ -234,6 +264,7 @@ def load_fleet(
     :param owner: `project/stack`, with the present names.
     :param warnings: a list to which probable mistakes are added.
     :param stack: the stack's present name, if `owner` comes from the state and may have an earlier one.
+    :param unencrypted: called only for a cluster with a public address and without `private_network`.
     :raises SettingsError: with every problem found.
     """
     stack = stack or owner.rpartition("/")[2]
@@ -266,24 +297,33 @@ def load_fleet(
     # If an inventory is unreadable, each reference to its hosts would add a useless problem.
     if inventory.complete and inventory.files:
         check(intent, inventory, problems)
+        _check_unused_firewalls(intent, problems)
     problems.raise_if_any()
-    fleet = _with_roles(resolve(intent, inventory, owner), problems)
+    fleet = _with_roles(resolve(intent, inventory, owner, unencrypted), problems)
     if warnings is not None:
-        warnings += network_warnings(intent, fleet) + exposure_warnings(fleet) + _unused_firewall(intent)
+        warnings += network_warnings(intent, fleet)
     return fleet
 
 
-def _unused_firewall(intent: Intent) -> list[str]:
-    """Warn of a stack's firewall that all hosts replace, as after `init` for public addresses."""
-    places = []
+def _check_unused_firewalls(intent: Intent, problems: Problems) -> None:
+    """Refuse a firewall that all its hosts replace by a more specific one, because its restrictions would be lost."""
+    replaced: dict[tuple[str, ...], dict[str, None]] = {}
+    used = set()
     for name, pool in intent.pools.items():
         if pool and pool.hosts:
-            levels = {f"pools.{name}": pool, f"clusters.{pool.cluster}": intent.clusters.get(pool.cluster or "")}
-            places.append(next((path for path, level in levels.items() if "firewall" in feature_values(level)), ""))
-    if "firewall" not in intent.features or not places or not all(places):
-        return []
-    own = ", ".join(f"`{place}.firewall`" for place in dict.fromkeys(places))
-    return [f"the top-level `firewall` applies to no host, because rules are not merged\n  next: move them to {own}"]
+            cluster = pool.cluster or ""
+            levels = {
+                ("pools", name, "firewall"): feature_values(pool),
+                ("clusters", cluster, "firewall"): feature_values(intent.clusters.get(cluster)),
+                ("firewall",): intent.features,
+            }
+            given = [path for path, values in levels.items() if "firewall" in values]
+            used.update(given[:1])
+            for path in given[1:]:
+                replaced.setdefault(path, {})[f"`{'.'.join(given[0])}`"] = None
+    for path in sorted(replaced.keys() - used):
+        edit = f"move the rules of `{'.'.join(path)}` to {', '.join(replaced[path])}, and remove it from {{file}}"
+        problems.add(path, "applies to no host, because firewalls are not merged", "one that a host gets", edit=edit)
 
 
 def _check_new_name(renamed: Renamed | None, stack: str, problems: Problems) -> None:
@@ -298,7 +338,9 @@ Decrypt = Callable[[Mapping[str, Any], Path, Path], Mapping[str, Any]]
 """Takes the content of a stack file, its path and the project's folder. Returns the content with plain settings."""
 
 
-def load_stack_file(path: Path, *, root: Path, owner: str, decrypt: Decrypt | None = None) -> Fleet:
+def load_stack_file(
+    path: Path, *, root: Path, owner: str, decrypt: Decrypt | None = None, unencrypted: Unencrypted = tuple
+) -> Fleet:
     """Read a `Pulumi.<stack>.yaml` as :func:`load_fleet` does, without the Pulumi engine.
 
     :raises SettingsError: with every problem found.
@@ -306,39 +348,46 @@ def load_stack_file(path: Path, *, root: Path, owner: str, decrypt: Decrypt | No
     problems = Problems()
     data = read_yaml(path, path.name, problems, StackLoader) or {}
     problems.raise_if_any()
-    return load_stack(decrypt(data, path, root) if decrypt else data, path.name, root=root, owner=owner)
+    plain = decrypt(data, path, root) if decrypt else data
+    return load_stack(plain, path.name, root=root, owner=owner, unencrypted=unencrypted)
 
 
 def load_stack(
-    data: Mapping[str, Any], name: str, *, root: Path, owner: str, warnings: list[str] | None = None
+    data: Mapping[str, Any],
+    name: str,
+    *,
+    root: Path,
+    owner: str,
+    warnings: list[str] | None = None,
+    unencrypted: Unencrypted = tuple,
 ) -> Fleet:
     """Read the content of a `Pulumi.<stack>.yaml` as :func:`load_fleet` does.
 
     :param name: of the file.
     :raises SettingsError: with every problem found.
     """
+    _refuse_ignored(data, name)
+    document = fleet_of(data.get("config"))
+    return load_fleet(document, root=root, owner=owner, warnings=warnings, unencrypted=unencrypted)
+
+
+def refuse_ignored_keys(path: Path) -> None:
+    """Refuse the keys of a stack file that Pulumi does not pass to the program, such as a misplaced `firewall`.
+
+    :raises SettingsError: with each of them.
+    """
+    text = path.read_text(encoding="utf-8-sig", errors="replace") if is_file(path) else ""
+    _refuse_ignored(_TOP_LEVEL_KEY.findall(text), path.name)
+
+
+def _refuse_ignored(keys: Iterable[str], file: str) -> None:
     problems = Problems()
-    for key in data:
+    for key in keys:
         if key not in _STACK_FILE:
             edit = f"move `{key}` below `{FLEET_KEY}`"
             allowed = f"settings below config.{FLEET_KEY}"
-            problems.add(str(key), "would be ignored by Pulumi", allowed, file=name, edit=edit)
+            problems.add(str(key), "would be ignored by Pulumi", allowed, file=file, edit=edit)
     problems.raise_if_any()
-    return load_fleet(fleet_of(data.get("config")), root=root, owner=owner, warnings=warnings)
-
-
-def warn_of_ignored(path: Path) -> list[str]:
-    """Return a warning for each key of a stack file that Pulumi does not pass to the program.
-
-    `validate` refuses them. An update does not, because release 0.4 accepts them.
-    """
-    text = path.read_text(encoding="utf-8-sig", errors="replace") if is_file(path) else ""
-    return [
-        f"{path.name}: `{key}` has no effect, because Pulumi ignores it outside `config`\n"
-        f"  next: move `{key}` below `{FLEET_KEY}` in the stack file"
-        for key in _TOP_LEVEL_KEY.findall(text)
-        if key not in _STACK_FILE
-    ]
 
 
 def _as_written(document: Mapping[str, Any], path: Path) -> Mapping[str, Any]:

@@ -55,5 +55,4 @@ def test_the_settings_that_init_writes_have_a_preview(project, monkeypatch) -> N
 
     with (project.folder / "Pulumi.prod.yaml").open("a") as file:
         file.write("firewall: {admins: [10.77.0.1]}\n")
-    (warning,) = project.preview().expect().diagnostics("warning")
-    assert "Pulumi.prod.yaml: `firewall` has no effect" in warning["message"]
+    assert "Pulumi.prod.yaml: firewall: would be ignored by Pulumi" in project.preview().expect(ok=False).output

@@ -351,5 +351,6 @@ a waived change of the interface:
   lines:
   - "the manager leaves its swarm and joins again, unless the quorum needs it (address: eth0 to eth1); drained in turn: n1, then n2, then n3"
   - "the worker leaves its swarm and joins again (address: eth0 to eth1); drained first: n4"
+  - "the closed ports follow the new settings of the swarm: n1, n2, n3, n4"
   - "1 other host is not touched"
   - "setting clusters.blue.override: none to birth"

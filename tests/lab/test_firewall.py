@@ -30,6 +30,7 @@ COVERS = (
 PUBLIC, RESTRICTED, EXPORTER = 8088, 15432, 9100
 ADMIN = {22, 2376, 2475, 8501, PUBLIC, RESTRICTED}
 ALL = ADMIN | {2377, 7946, 8300, 8301, EXPORTER}
+BY_DEFAULT = {22, PUBLIC, RESTRICTED, EXPORTER}
 TABLE = "nft list table inet metalswarm"
 OUTSIDE = {"purpose": "ready", "hosts": ["n3"], "generation": 1, "on_leave": "keep"}
 WEB = IDLE | {
@@ -106,21 +107,19 @@ def says(stack, command, code=0):
     return " ".join(done.stdout.split())
 
 
-def test_without_it_all_is_open_and_doctor_warns_of_a_public_address(stack):
+def test_without_it_only_the_ports_of_the_cluster_are_closed(stack):
     listen = f"systemd-run -u exporter systemd-socket-activate -a -l {EXPORTER} true"
     stack.ssh("n1", f"systemctl -q is-active exporter || {listen}; ip address replace 11.0.0.1/32 dev lo")
-    said = says(stack, "doctor")
-    assert (said.count("listen on a public address"), "4789/udp on 11.0.0.1" in said) == (1, True), said
-    assert (reached(stack, "n3"), overlay_senders(stack)) == (ALL, {"n2", "n3"})
+    assert "ports-public" not in says(stack, "doctor")
+    assert (reached(stack, "n3"), overlay_senders(stack)) == (BY_DEFAULT, {"n2"})
 
 
-def test_a_rule_for_the_port_of_the_container_is_named_with_the_edit_that_closes_it(stack, firewall):
+def test_a_rule_for_the_port_of_the_container_is_refused_with_the_edit_that_closes_it(stack, firewall):
     firewall["ports"] = {5432: "admins"}
-    preview = " ".join(stack.preview().expect().output.split())
-    assert f"service app_web publishes {PUBLIC}/tcp, {RESTRICTED}/tcp (IPv4 and IPv6) to everyone on n1" in preview
+    preview = " ".join(stack.preview().expect(ok=False).output.split())
     validated = stack.metalswarm("validate", "Pulumi.dev.yaml")
     for said in (preview, " ".join((validated.stdout + validated.stderr).split())):
-        assert f"names the container's port instead of the published one. Add `{RESTRICTED}: [admins]`" in said
+        assert f"names the container's port instead of the published one; allowed: `{RESTRICTED}: [admins]`" in said
 
 
 def test_it_is_enabled_without_a_failed_request(stack, firewall):
@@ -212,6 +211,6 @@ def test_its_removal_leaves_only_the_package(stack, firewall):
     del stack.fleet["clusters"]["blue"]["firewall"]
     with polling(stack):
         stack.up().expect()
-    assert reached(stack, "n3") == ALL
+    assert reached(stack, "n3") == BY_DEFAULT
     left = f"{TABLE}; find /etc -name 'metalswarm-firewall*'; systemctl is-enabled nftables"
     assert {stack.ssh(host, left, check=False) for host in ("n1", "n2", "n3")} == {"disabled"}

@@ -13,9 +13,6 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm.project.setup.ssh import Key
-from metalswarm.project.setup.workstation import seen_address
-from metalswarm.settings.access import Access
 from tests.lab.backups import REPOSITORY, backup_stack, configure, says
 from tests.lab.database import DB, Database
 from tests.lab.fleets import reinstall_all
@@ -120,8 +117,6 @@ def test_swarm_and_consul_use_the_tunnel_and_its_mtu(stack):
 
 
 def test_the_workstation_gets_addresses_that_it_reaches(stack):
-    key = Key("the lab", stack.lab.ssh_key.read_text())
-    assert seen_address([Access("n1", stack.address("n1"))], key) == str(stack.lab.spec.mirror_address)
     endpoint = f"tcp://{stack.address('n1')}:2475"
     assert endpoint in stack.project.checkpoint.read_text()
     done = stack.metalswarm("context", "blue", "--print", "--stack", "dev")

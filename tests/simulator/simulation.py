@@ -83,6 +83,8 @@ class Simulation:
             "hosts": {},
             "limits": {},
         }
+        # The hosts' addresses count as public, and the simulator has no tunnels.
+        self.fleet["clusters"]["blue"]["private_network"] = False
         self.stacks: dict[str, dict[str, Any]] = {}
         self.files: dict[str, str] = {}
         self._data: dict[Path, bytes] = {}

@@ -34,7 +34,7 @@ from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.swarm.tasks.task_errors import TaskErrors
 from metalswarm.volumes.stock.transfer import Transfer
 from metalswarm.wait import Pending, Run, wait_until
-from tests.simulator import docker, images, locks, one_writer, volumes, watchdog
+from tests.simulator import closed_ports, docker, images, locks, one_writer, volumes, watchdog
 from tests.simulator.connections import BmcPool, Consul, Ssh, SshPool
 from tests.simulator.swarm import EPOCH, VERSION
 
@@ -70,6 +70,7 @@ for _path, _result in {
     "docker.packet_filter.find_lost_rules": None,
     "features.backups.host.install_programs": None,
     "features.one_writer.host.is_executable": True,
+    "features.closed_ports.remote.source_addresses": [],
     "features.upgrade.packages.left_over": [],
     "host.failure.find_failure": None,
     "machine.console_log.showing_console": nullcontext(),
@@ -86,6 +87,10 @@ _FUNCTIONS |= {
     "consul.secrets.has_agent_token": lambda api, spec, secrets: spec.host in now.world.consul,
     "features.one_writer.host.install": one_writer.install,
     "features.one_writer.host.uninstall": one_writer.uninstall,
+    "features.closed_ports.remote.install": closed_ports.install,
+    "features.closed_ports.remote.observe": closed_ports.observe,
+    "features.closed_ports.remote.remove": closed_ports.remove,
+    "features.closed_ports.remote.send_list": closed_ports.send_list,
     "features.watchdog.host.install": watchdog.install,
     "features.watchdog.host.read_state": watchdog.read_state,
     "features.watchdog.host.uninstall": watchdog.uninstall,
@@ -141,7 +146,7 @@ _REMEMBERED = {
     "commands.review.report.changed_settings": _by_identity,
     "settings.codec.plain_values": _by_identity,
     "settings.codec.unpack": lambda kind, line: (kind, line),
-    "settings.load.load_fleet": lambda fleet, root, owner, stack=None: (
+    "settings.load.load_fleet": lambda fleet, root, owner, **_: (
         json.dumps(fleet),
         now.simulation.files["inventory.yaml"],
         root,

@@ -11,6 +11,7 @@ from typing import Any
 from metalswarm.commands.adopt.observe import ClusterState, ConsulState, HostState
 from metalswarm.commands.adopt.refusals import refuse_foreign, refuse_names, refuse_other_cluster
 from metalswarm.settings.access import with_port
+from metalswarm.settings.checking.exposure import is_public
 from metalswarm.settings.checking.networks import overlays, parse_address
 from metalswarm.settings.codec import encode
 from metalswarm.settings.secrets.seeds import split_number
@@ -326,6 +327,8 @@ def adopted(state: ClusterState, spec: AdoptOptions) -> Adopted:
             f"clusters.{cluster}.managers: {len(managers)} managers are not allowed; promote or demote one by hand, "
             "then run `metalswarm adopt` again"
         )
+    if any(is_public(place) for host in inventory["hosts"].values() for place in _places(host)):
+        entry["private_network"] = False  # a running swarm cannot get one
     fleet["clusters"] = {cluster: entry}
     fleet["pools"], own = pools_part(state, cluster, spec.known)
     if own:
@@ -340,3 +343,8 @@ def _typed(spec: AdoptOptions, address: str, *commands: str) -> str:
     through = f"-J {jump['user']}@{with_port(jump['address'], jump['port'])} " if jump else ""
     root = "" if spec.user == "root" else "sudo "
     return f"`ssh {port}{through}{spec.user}@{address} {shlex.quote(' && '.join(root + each for each in commands))}`"
+
+
+def _places(host: Mapping[str, Any]) -> list[str]:
+    """Return the addresses in an entry of the inventory."""
+    return [*filter(None, (host.get("address"), host.get("ssh", {}).get("address")))]

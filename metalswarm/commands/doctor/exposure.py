@@ -18,6 +18,8 @@ def find_exposed(fleet: Fleet, ssh: Ssh) -> Trouble | None:
     host = fleet.hosts.get(ssh.access.host)
     if host is None or host.cluster is None or host.access.outer:  # a private network closes the cluster's ports
         return None
+    if host.features["closed_ports"]["enabled"]:
+        return None
     return judge_exposure(observe_filter(ssh), (*needed_ports(fleet, host), f"{HTTPS_PORT}/tcp"))
 
 
@@ -35,6 +37,6 @@ def judge_exposure(seen: Filter, ports: Sequence[str]) -> Trouble | None:
     exposed, addresses = (", ".join(dict.fromkeys(column)) for column in zip(*found, strict=True))
     return Trouble(
         f"cluster ports listen on a public address: {exposed} on {addresses}",
-        "set `firewall.admins` in the stack file to the networks of your workstations, and run `pulumi up`. If another "
-        "firewall limits these ports to the cluster's hosts, pass `--ignore ports-public`",
+        "remove `closed_ports.enabled` from the stack file, and run `pulumi up`. If another firewall limits these "
+        "ports to the cluster's hosts, pass `--ignore ports-public`",
     )

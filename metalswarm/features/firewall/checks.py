@@ -1,14 +1,13 @@
 """Entries of `firewall.ports` that miss the port which they seem meant to restrict. No I/O.
 
-These are warnings, because such an entry may be meant for a program of the host.
+Such an entry may be meant for a program of the host, so another entry for the published port ends the refusal.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 
 from metalswarm.compose.checked import CheckedCluster, CheckedService
-from metalswarm.compose.syntax.names import WARNING
 from metalswarm.features.firewall.published import Published, firewalls_of, name_hosts
 from metalswarm.features.firewall.spec import covers
 from metalswarm.settings.spec import Fleet
@@ -17,16 +16,16 @@ _Rule = tuple[str, tuple[str, ...]]
 """An entry like `5432/tcp`, and its sources."""
 
 
-def check_services(checked: CheckedCluster) -> Iterator[str]:
+def check_services(checked: CheckedCluster) -> Iterable[str]:
     firewalls = firewalls_of(checked.fleet, checked.cluster.id)
     rules = sorted({rule for firewall in firewalls.values() for rule in firewall.ports.items() if "all" not in rule[1]})
-    if not rules:
-        return
-    ports = [port for service in checked.services for port in _published(service)]
-    for port in ports:
+    found = [(service, port) for service in checked.services for port in _published(service)] if rules else []
+    ports = [port for _, port in found]
+    for service, port in found:
         unlisted = [host for host in port.hosts if host not in firewalls or not firewalls[host].entries(port.port)]
         if unlisted and (miss := _find_miss(port, rules, ports)):
-            yield WARNING + _warning(checked.fleet, port, unlisted, *miss)
+            service.refuse(("ports",), *_refusal(checked.fleet, port, unlisted, *miss))
+    return ()
 
 
 def _published(service: CheckedService) -> Iterator[Published]:
@@ -58,13 +57,15 @@ def _find_miss(port: Published, rules: Collection[_Rule], ports: Collection[Publ
     return None
 
 
-def _warning(fleet: Fleet, port: Published, hosts: Collection[str], rule: _Rule, why: str) -> str:
+def _refusal(fleet: Fleet, port: Published, hosts: Collection[str], rule: _Rule, why: str) -> tuple[str, str]:
+    """Return the fault, and what is allowed."""
     entry, sources = rule
-    fault = f"of service {port.service} is open to everyone on {name_hosts(hosts)}, because the rule for {entry} {why}"
+    fault = f"to everyone on {name_hosts(hosts)}, because the firewall's rule for {entry} {why}"
     if not port.number:
-        return f"a random port {fault}. Publish a fixed port, and name it in `firewall.ports`"
+        return f"opens a random port {fault}", "a fixed port that `firewall.ports` names"
     key, pools = port.port.removesuffix("/tcp"), ", ".join(sorted({fleet.hosts[host].pool for host in hosts}))
     return (
-        f"port {port.port} {fault}. Add `{key}: [{', '.join(sources)}]` to the `firewall.ports` that applies to "
-        f"{pools}, or `{key}: all` to keep it open"
+        f"opens {port.port} {fault}",
+        f"`{key}: [{', '.join(sources)}]` in the `firewall.ports` that applies to {pools}, or `{key}: all` to keep it "
+        "open",
     )

@@ -12,7 +12,7 @@ from metalswarm.features.firewall.spec import CLUSTER_PORTS, GROUPS, covers, der
 from metalswarm.settings.models.inventory_model import Model
 from metalswarm.settings.values.rules import Rules, problem
 
-__all__ = ["LEVELS", "Config", "derive"]
+__all__ = ["LEVELS", "Config", "Networks", "derive"]
 
 
 def _network(value: str) -> str:
@@ -48,7 +48,7 @@ def _ports(given: dict[str, Any]) -> dict[str, Any]:
     return ports
 
 
-_Networks = list[Annotated[str, Rules(_network)]]
+Networks = list[Annotated[str, Rules(_network)]]
 _SOURCES = {"anyOf": [{"enum": [*GROUPS]}, {"type": "array", "items": {"type": "string"}, "minItems": 1}]}
 _Ports = dict[Annotated[str, Rules(before=str)], Annotated[Any, Rules(_sources, schema=_SOURCES)]]
 
@@ -56,8 +56,8 @@ _Ports = dict[Annotated[str, Rules(before=str)], Annotated[Any, Rules(_sources, 
 class FirewallModel(Model):
     """Firewall of a host."""
 
-    admins: _Networks = Field(description="addresses and networks that reach SSH and the APIs")
-    members: _Networks = Field(default=[], description="more addresses and networks that reach all ports")
+    admins: Networks = Field(description="addresses and networks that reach SSH and the APIs")
+    members: Networks = Field(default=[], description="more addresses and networks that reach all ports")
     ports: Annotated[_Ports, Rules(_ports)] = Field(default={}, description="who reaches a port, besides the members")
 
     @model_validator(mode="after")

@@ -10,11 +10,12 @@ from typing import Any
 
 from metalswarm.settings.sections.installation import LOOPBACK
 from metalswarm.settings.sections.layout import addresses_of
-from metalswarm.settings.spec import Fleet
+from metalswarm.settings.spec import ClusterSpec, Fleet
 
 NAME = "firewall"
 GROUPS = ("all", "admins", "members")
-CLUSTER_PORTS = ("2377/tcp", "7946/tcp", "7946/udp", "8300/tcp", "8301/tcp", "8301/udp")
+SWARM_PORT = 2377
+CLUSTER_PORTS = (f"{SWARM_PORT}/tcp", "7946/tcp", "7946/udp", "8300/tcp", "8301/tcp", "8301/udp")
 BOOT_PORTS = ("67/udp", "69/udp", "4011/udp", "8067/tcp")
 _SSH, _ENGINE, _CONSUL, _PORTAINER, _STACKENGINE = 22, 2376, 8501, 9443, (8000, 8001, 8443)
 
@@ -45,7 +46,7 @@ class FirewallSpec:
 
     @property
     def cluster_ports(self) -> tuple[str, ...]:
-        return (*CLUSTER_PORTS, f"{self.overlay}/udp") if self.overlay else ()
+        return cluster_ports(self.overlay) if self.overlay else ()
 
     @property
     def listed(self) -> dict[str, tuple[str, ...]]:
@@ -75,6 +76,16 @@ class FirewallSpec:
         return within(address, (*self.members, "127.0.0.0/8", "::1")) or (bool(entries) and all(entries))
 
 
+def cluster_ports(overlay: int) -> tuple[str, ...]:
+    """Return the ports that only the members of a cluster need, with the one of its overlay networks."""
+    return *CLUSTER_PORTS, f"{overlay}/udp"
+
+
+def api_ports(cluster: ClusterSpec) -> set[int]:
+    """Return the TCP ports of Docker's and Consul's APIs."""
+    return {_ENGINE, cluster.swarm.port, _CONSUL}
+
+
 def covers(entry: str, port: str) -> bool:
     """Return True if an entry like `9100-9110/tcp` contains a port like `9100/tcp`."""
     (numbers, protocol), (number, kind) = entry.split("/"), port.split("/")
@@ -95,6 +106,14 @@ def cluster_addresses(fleet: Fleet, cluster: str) -> frozenset[str]:
 def digest(addresses: Iterable[str]) -> str:
     text = " ".join(sorted(addresses))
     return text and hashlib.sha256(text.encode()).hexdigest()[:16]
+
+
+def _without_everyone_at_consul(given: Mapping[str, Any]) -> dict[str, Any]:
+    """Return other `ports` if `admins` admits everyone, because Consul's API asks for no client certificate."""
+    named, port = [one for one in given["admins"] if ip_network(one).prefixlen], f"{_CONSUL}/tcp"
+    if len(named) == len(given["admins"]) or any(covers(entry, port) for entry in given["ports"]):
+        return {}
+    return {"ports": {**given["ports"], port: named or ["members"]}}
 
 
 def derive(fleet: Fleet, hosts: Iterable[str]) -> dict[str, dict[str, Any]]:
@@ -118,9 +137,10 @@ def derive(fleet: Fleet, hosts: Iterable[str]) -> dict[str, dict[str, Any]]:
         }
         if cluster := fleet.clusters.get(host.cluster or ""):
             swarm, manager = cluster.swarm, cluster.manager
-            apis |= {_CONSUL, swarm.port, *(_STACKENGINE if manager.driver.on_hosts else ())}
+            apis |= {*api_ports(cluster), *(_STACKENGINE if manager.driver.on_hosts else ())}
             apis |= {_PORTAINER} if manager.portainer else set()
             found[name].update(peers=peers[cluster.id], overlay=swarm.data_path_port, interface=swarm.interface or "")
+            found[name] |= _without_everyone_at_consul(host.features[NAME])
             if cluster.private_network:
                 found[name]["tunnel"] = cluster.private_network.port
         if host.pool in vrrp:

@@ -13,4 +13,4 @@ def needed_ports(fleet: Fleet, host: str) -> Iterator[FeaturePort]:
     cluster = fleet.clusters.get(fleet.hosts[host].cluster or "")
     if cluster and cluster.https and host in cluster.managers:
         others = tuple(name for name in cluster.managers if name != host)
-        yield FeaturePort(f"{CHALLENGE_PORT}/tcp", "HTTPS certificates", others)
+        yield FeaturePort(f"{CHALLENGE_PORT}/tcp", "HTTPS certificates", others, for_containers=True)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 from dataclasses import dataclass
 
-from metalswarm.features.firewall.spec import CLUSTER_PORTS
+from metalswarm.features.firewall.spec import cluster_ports
 from metalswarm.features.private_network.spec import TunnelSpec
 from metalswarm.host.script import HostScript
 from metalswarm.settings.sections.private_network import INTERFACE
@@ -14,13 +14,14 @@ SCRIPT = HostScript.load(__package__, "private_network.sh")
 RULES = "/etc/metalswarm-private-network/rules.nft"
 TUNNEL_UNIT, RULES_UNIT = f"wg-quick@{INTERFACE}.service", "metalswarm-private-network.service"
 
-# A unit of its own, so that the ports stay closed while the tunnel is stopped.
+# A unit of its own, so that the ports stay closed while the tunnel is stopped. It is not ordered before
+# sysinit.target, because the RHEL family starts nftables.service after that.
 _LOAD_RULES = f"""\
 [Unit]
 Description=Metalswarm private network: close the cluster's ports outside the tunnel
 DefaultDependencies=no
 Wants=network-pre.target
-Before=network-pre.target sysinit.target
+Before=network-pre.target
 After=local-fs.target nftables.service
 
 [Service]
@@ -65,7 +66,7 @@ table inet metalswarm_private {{
 
 
 def render_rules(spec: TunnelSpec) -> str:
-    ports = ("{1} dport {0} drop".format(*port.split("/")) for port in (*CLUSTER_PORTS, f"{spec.overlay}/udp"))
+    ports = ("{1} dport {0} drop".format(*port.split("/")) for port in cluster_ports(spec.overlay))
     return TABLE.format(interface=INTERFACE, range=spec.range, ports="\n        ".join(ports))
 
 

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from ipaddress import IPv4Network
 
 from metalswarm.actions import Line
 from metalswarm.advice import on_host
 from metalswarm.cluster.verdict import Difference
+from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.features.contract import Feature, Plan
 from metalswarm.features.private_network.files import TABLE, UNITS, Survey
 from metalswarm.features.private_network.spec import NAME, TunnelSpec
 from metalswarm.host.script import revision_of
+from metalswarm.settings.checking.exposure import is_public
 from metalswarm.settings.checking.networks import parse_address
 from metalswarm.settings.sections.private_network import INTERFACE
 from metalswarm.settings.spec import Fleet, HostSpec, OnLeave, Purpose
@@ -52,6 +54,18 @@ class PrivateNetworkFeature(Feature[TunnelSpec, Seen]):
             "the list of peers is updated": old.peers != new.peers,
         }
         return Line(f"private network: {'; '.join(text for text, due in changes.items() if due) or 'it is updated'}")
+
+    def describe_services(self, old: Fleet, new: Fleet, updates: Mapping[str, StacksUpdate]) -> Iterator[Line]:
+        """Name the first hosts that would have given a new cluster the private network for their `address`."""
+        for id_ in sorted(old.clusters.keys() & new.clusters.keys()):
+            was, will = (
+                [one.name for one in fleet.members(id_) if is_public(one.access.address)] for fleet in (old, new)
+            )
+            if will and not (was or new.clusters[id_].private_network):
+                yield Line(
+                    f"{new.clusters[id_].name}: its traffic to the public addresses of {', '.join(will)} is not "
+                    "encrypted, because only a new cluster can get a private network"
+                )
 
     def refusals(self, old: Fleet, new: Fleet, erased: Collection[str]) -> Iterator[str]:
         """Refuse a direct move into or out of a private network: a host gets its features before it leaves."""
@@ -100,7 +114,7 @@ def objections(cluster: str, spec: TunnelSpec, survey: Survey, *, first: bool) -
     if first and survey.swarm not in ("", spec.own.address):
         yield (
             f"it is in a swarm already, with the address {survey.swarm}, which cannot change",
-            f"remove `{setting}` from the stack file; or create a new cluster with it, and move the hosts there",
+            f"set `{setting}: false` in the stack file; or create a new cluster with it, and move the hosts there",
         )
     for destination, link in (route.split() for route in survey.route):
         network = IPv4Network(destination)

@@ -53,6 +53,8 @@ unreached) # standard input: tunnel addresses. A refusal is an answer too. A han
     # shellcheck disable=SC2016
     LC_ALL=C xargs -r -n 1 -P 100 sh -c 'said=$(timeout 6 bash -c "exec 3<>/dev/tcp/$0/7946" 2>&1) ||
         case $said in *refused*) ;; *) echo "silent $0" ;; esac'
+    wg show $link dump 2>/dev/null |
+        awk -v since=$(($(date +%s) - 180)) 'NR > 1 && $5 > since {sub("/.*", "", $4); print "connected", $4}'
     exit
     ;;
 esac

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from ipaddress import IPv4Network, ip_address, ip_interface, ip_network
 
-from metalswarm.features.firewall.spec import CLUSTER_PORTS
+from metalswarm.features.firewall.spec import cluster_ports
 from metalswarm.features.private_network.spec import NAME, TunnelSpec, digest, peers_of
 from metalswarm.settings.checking.networks import bridges
 from metalswarm.settings.codec import encode
@@ -44,8 +44,9 @@ def _check_swarm(cluster: ClusterSpec, network: PrivateNetwork, problems: Proble
         problems.add((*path, "swarm", "interface"), what, "one of the two", value=swarm.interface, edit=REMOVE)
     if swarm.mtu and swarm.mtu > network.mtu:
         what = "is larger than the MTU of the private network"
-        problems.add((*path, "swarm", "mtu"), what, f"at most {network.mtu}", value=swarm.mtu, edit=REMOVE)
-    if f"{network.port}/udp" in (*CLUSTER_PORTS, f"{swarm.data_path_port}/udp"):
+        allowed = f"at most {network.mtu}, or `private_network: false` for a cluster that runs without one"
+        problems.add((*path, "swarm", "mtu"), what, allowed, value=swarm.mtu, edit=REMOVE)
+    if f"{network.port}/udp" in cluster_ports(swarm.data_path_port):
         problems.add((*path, NAME, "port"), "is a port of Swarm or Consul", "an unused port", value=network.port)
 
 

@@ -9,7 +9,7 @@ from typing import Any
 
 from metalswarm.advice import Problem
 from metalswarm.context import Context
-from metalswarm.features.private_network.reach import describe_unreached, probe_from
+from metalswarm.features.private_network.reach import admit_tunnel, describe_unreached, probe_from
 from metalswarm.features.private_network.spec import NAME
 from metalswarm.features.status import ClusterView, FeatureStatus
 from metalswarm.parallel import in_parallel
@@ -23,6 +23,7 @@ class MeshStatus(FeatureStatus):
     :ivar addresses: in the tunnel, by host.
     :ivar asked: number of hosts that have tested their peers.
     :ivar broken: pairs of these hosts.
+    :ivar admit: result of `admit_tunnel` if all their tunnels work.
     """
 
     key = NAME
@@ -31,13 +32,14 @@ class MeshStatus(FeatureStatus):
     addresses: Mapping[str, str]
     asked: int
     broken: Sequence[tuple[str, str]]
+    admit: str = ""
 
     @property
     def subject(self) -> str:
         return f"the private network of {self.cluster.name}"
 
     def problems(self) -> list[Problem]:
-        found = (describe_unreached(self.cluster, host, others) for host, others in _by_host(self.broken))
+        found = (describe_unreached(self.cluster, host, others, self.admit) for host, others in _by_host(self.broken))
         return [Problem(f"{self.cluster.name}: {one.seen}", one.next_step) for one in found]
 
     def lines(self) -> list[str]:
@@ -71,4 +73,6 @@ def observe(ctx: Context, view: ClusterView) -> MeshStatus | None:
     answers = in_parallel(lambda name: probe_from(ctx, name, names[names.index(name) + 1 :]), names)
     silent = {name: others for name, others in answers.items() if others is not None}
     broken = [(name, other) for name, others in silent.items() for other in others if other in silent]
-    return MeshStatus(view.cluster, {host.name: host.access.address for host in members}, len(silent), broken)
+    have_tunnels = all(silent[name][other] for name, other in broken)
+    admit = admit_tunnel(ctx, sorted({other for _, other in broken})) if have_tunnels else ""
+    return MeshStatus(view.cluster, {host.name: host.access.address for host in members}, len(silent), broken, admit)

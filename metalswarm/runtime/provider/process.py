@@ -11,7 +11,7 @@ import threading
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -143,6 +143,7 @@ class ProviderProcess:
         """
         # Imported here, because the program and previews import this module too and do not need the clients.
         from metalswarm.context import Context
+        from metalswarm.runtime.command.state_members import read_unencrypted
         from metalswarm.runtime.provider.stored_keys import StoredKeys
         from metalswarm.settings.load import load_fleet
         from metalswarm.settings.secrets.credentials import Credentials
@@ -150,7 +151,8 @@ class ProviderProcess:
 
         with self._lock:
             if self._ctx is None:
-                fleet = load_fleet(self.document(), root=Path.cwd(), owner=owner, stack=RUN.stack_of(owner))
+                stack, unencrypted = RUN.stack_of(owner), partial(read_unencrypted, owner)
+                fleet = load_fleet(self.document(), root=Path.cwd(), owner=owner, stack=stack, unencrypted=unencrypted)
                 run = Run(
                     cancel=self.session.cancel_event(),
                     progress=self._progress,
@@ -181,6 +183,7 @@ class ProviderProcess:
                     before_erase=self._before_erase,
                     declared_minimums=self._declared_minimums,
                     saved_host_key=keys.in_state,
+                    saved_members=cache(partial(self._saved_members, owner)),
                     expected_host_key=keys.expected,
                     revoked_keys=partial(self._revoked_keys, owner),
                 )
@@ -317,6 +320,16 @@ class ProviderProcess:
         from metalswarm.runtime.command.saved_state import read_state
 
         return self._guids[host] if host in self._guids else saved_guid(read_state(owner), host)
+
+    def _saved_members(self, owner: str) -> Mapping[str, Any]:
+        from metalswarm.errors import SettingsError
+        from metalswarm.runtime.command.state_members import read_members
+
+        try:
+            return read_members(owner)
+        except SettingsError as error:
+            self._progress(f"a host that leaves may keep its access to the cluster's ports: {error.problems[0]}")
+            return {}
 
     def _revoked_keys(self, owner: str) -> Mapping[str, str]:
         from metalswarm.commands.status.last_update import saved_revocations

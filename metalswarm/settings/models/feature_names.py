@@ -8,6 +8,7 @@ NAMES = (
     "backups",
     "floating",
     "https",
+    "closed_ports",
     "watchdog",
     "one_writer",
     "schedules",

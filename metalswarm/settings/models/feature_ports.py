@@ -18,11 +18,13 @@ class FeaturePort:
     :ivar port: as in "8000/tcp", or :data:`VRRP`.
     :ivar purpose: for messages, as in "the floating address".
     :ivar clients: names of the hosts that connect to it.
+    :ivar for_containers: containers on these hosts connect to it too.
     """
 
     port: str
     purpose: str
     clients: tuple[str, ...]
+    for_containers: bool = False
 
 
 def feature_ports(fleet: Fleet, host: str) -> list[FeaturePort]:

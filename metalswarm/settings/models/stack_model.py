@@ -213,7 +213,8 @@ class ClusterModel(ClusterFeatures):
     :ivar safe_updates: keep a service's old version serving until the new one works. false leaves Swarm's own
         update settings.
     :ivar https: a proxy with automatic certificates, for services with the label `metalswarm.domain`.
-    :ivar private_network: `true` or a map: send the cluster's traffic through WireGuard. Fixed at creation.
+    :ivar private_network: `true` or a map: send the cluster's traffic through WireGuard. Fixed at creation;
+        default: on if a host of a new cluster has a public address.
     """
 
     id: Name | None = None
@@ -229,6 +230,14 @@ class ClusterModel(ClusterFeatures):
     safe_updates: bool = True
     https: HttpsSpec | None = None
     private_network: PrivateNetworkSetting = None
+
+    @model_validator(mode="before")
+    @classmethod
+    def _null_is_the_default(cls, value: Any) -> Any:
+        """`false` becomes None too, so only the key's presence tells the two apart."""
+        if isinstance(value, dict) and value.get("private_network", False) is None:
+            return {key: inner for key, inner in value.items() if key != "private_network"}
+        return value
 
 
 class PoolModel(PoolFeatures):

@@ -7,7 +7,6 @@ from collections.abc import Collection, Mapping, Sequence
 from enum import IntEnum
 from typing import Any
 
-from metalswarm.settings.checking.exposure import is_public, open_ssh_firewall
 from metalswarm.settings.checking.networks import free_address_pool, parse_address
 from metalswarm.settings.spec import HostFacts
 from metalswarm.settings.validate import natural
@@ -65,8 +64,6 @@ def first_fleet(
         "managers": managers,
         "swarm": {"address_pool": free_address_pool(filter(None, addresses))},
     }
-    if any(map(is_public, hosts)):
-        entry |= {"private_network": True, "firewall": open_ssh_firewall(hosts)}
     return {
         "inventory": list(inventory),
         "clusters": {cluster: entry},

@@ -66,15 +66,11 @@ def written(project: Path, *arguments: str) -> tuple[Fleet, str]:
     return fleet, done.output
 
 
-def test_setup_makes_the_workstation_an_admin_of_public_servers(project, monkeypatch):
-    monkeypatch.setattr("metalswarm.project.setup.ssh.name_hosts", lambda entries: (entries, "key"))
-    monkeypatch.setattr("metalswarm.project.setup.workstation.seen_address", lambda hosts, key: "192.0.2.50")
-    for step in ("pulumi_path", "_set_up"):
-        monkeypatch.setattr(f"metalswarm.cli.init.{step}", lambda *_: None)
-    fleet, said = written(project, "a=root@203.0.113.1", "--cluster=blue", "--setup")
-    firewall = fleet.hosts["a"].features["firewall"]
-    assert (firewall["admins"], firewall["ports"]) == (["192.0.2.50"], {"22/tcp": ["all"]})
-    assert "gets a private network and a firewall" in said
+def test_public_servers_get_a_private_network_without_a_setting(project):
+    fleet, said = written(project, "a=root@203.0.113.1", "--cluster=blue")
+    assert fleet.clusters["blue"].private_network
+    assert "gets a private network" in said
+    assert not re.search("private_network|firewall", (project / "Pulumi.prod.yaml").read_text())
 
 
 def test_one_server(project: Path) -> None:

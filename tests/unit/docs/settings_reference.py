@@ -18,6 +18,7 @@ _LIKE_COMPOSE = "WorkloadsModel"
 _GUIDES = {
     "BmcModel": "[BMC protocols and quirks](../bare-metal/quirks.md)",
     "BootModel": "[Install operating systems](../bare-metal/installation.md)",
+    "ClosedPortsModel": "[Closed ports](../security/closed-ports.md)",
     "DockerSpec": "[Upgrade or configure Docker and Consul](../servers/upgrade-docker.md)",
     "DockerStackSpec": "[Deploy a service](../applications/deploy-service.md)",
     "FirewallModel": "[Firewall](../security/firewall.md)",

@@ -21,7 +21,7 @@ from tests.unit.docs.markdown import CHECKOUT, documents
 
 HOST_KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIBYWDaj73lhUnC/S10CIBX0xbcPUJ04nxiSPfw2JH+xg"
 FRAGMENTS = {
-    "firewall",
+    *("closed_ports", "firewall"),
     *("boot", "clusters", "consul", "docker", "hooks", "pools", "ready", "registries", "settings", "systems", "tuning"),
 }
 CLOUD_CONFIG = {"apt", "runcmd", "yum_repos"}

@@ -9,7 +9,7 @@ from metalswarm.commands.doctor.exposure import judge_exposure
 from metalswarm.commands.doctor.findings import CODES, judge
 from metalswarm.commands.doctor.report import HostState, Machine, SshStatus
 from metalswarm.host.firewall import Filter
-from tests.unit.small_fleet import small_fleet
+from tests.unit.small_fleet import document, small_fleet
 
 
 @pytest.mark.parametrize(
@@ -32,5 +32,7 @@ def test_only_a_cluster_port_on_a_public_address_is_a_warning(address, bound, wa
 def test_the_api_of_consul_counts_as_a_cluster_port(tmp_path, monkeypatch, bound, warns):
     seen = Filter(sockets=[("8501/tcp", bound)], addresses=["11.0.0.1"])
     monkeypatch.setattr(exposure, "observe_filter", lambda _: seen)
-    found = exposure.find_exposed(small_fleet(tmp_path), SimpleNamespace(access=SimpleNamespace(host="n1")))
+    ssh = SimpleNamespace(access=SimpleNamespace(host="n1"))
+    assert exposure.find_exposed(small_fleet(tmp_path), ssh) is None, "they are closed by default"
+    found = exposure.find_exposed(small_fleet(tmp_path, document() | {"closed_ports": {"enabled": False}}), ssh)
     assert ("8501/tcp on 11.0.0.1" in str(found)) is warns

@@ -21,6 +21,7 @@ from metalswarm.cluster.rollout_state.slots import Neighbours
 from metalswarm.context import Context
 from metalswarm.docker.spec import EngineStatus
 from metalswarm.errors import HostError, HostFault
+from metalswarm.features.closed_ports import files as ports
 from metalswarm.features.firewall import files as firewall
 from metalswarm.features.floating.files import HOME, UNITS
 from metalswarm.features.network.plan import FILE
@@ -38,6 +39,8 @@ FIREWALL = (firewall.PATH, *(f"/etc/systemd/system/{name}" for name in firewall.
 FLOATING = (f"{HOME}/settings", f"{HOME}/floating.sh", *(f"/etc/systemd/system/{name}" for name in UNITS))
 TUNNEL = "/etc/wireguard/metalswarm0.conf"
 TUNNEL_FILES = (tunnel.RULES, *(f"/etc/systemd/system/{name}" for name in tunnel.UNITS))
+PORTS = f"{ports.HOME}/rules"
+PORTS_FILES = (f"{ports.HOME}/closed_ports.sh", PORTS, *(f"/etc/systemd/system/{name}" for name in ports.UNITS))
 _BOOT = "/proc/sys/kernel/random/boot_id"
 _PROGRAMS = f"""
 timedatectl() {{ if [ "$1" = show ]; then cat {ZONE}; else echo "$2" >{ZONE}; fi; }}
@@ -183,6 +186,16 @@ class Machine:
             f"{listed}installed yes\nconfirmed yes\ninterface {hashlib.sha256(own.encode()).hexdigest()}\nfiles {files}"
         )
 
+    def _closed_ports(self, verb, *arguments, stdin="", **__):
+        if verb == "install":
+            self.write(f"{ports.HOME}/interface", arguments[2])
+        elif verb == "remove":
+            self.remove(f"{ports.HOME}/interface", *PORTS_FILES)
+        if verb != "observe" or (interface := self.read(f"{ports.HOME}/interface")) is None:
+            return ""
+        files = hashlib.sha256(b"".join(self.read_all(*PORTS_FILES))).hexdigest()
+        return f"installed yes\nfiles {files}\ninterface {interface.decode()}"
+
     def _drain(self, node, why):
         self._does("drain")
 
@@ -198,6 +211,7 @@ class Machine:
             {"firewall.sh": self._firewall, "backup.sh": self._backups, "floating.sh": self._floating},
             HostScript.run,
         )
+        imitated["closed_ports.sh"] = self._closed_ports
         imitated["private_network.sh"] = self._tunnel
         imitated["metalswarm-https"] = lambda *_: ""
         if not self.posts_messages:
@@ -243,6 +257,8 @@ class Machine:
             "docker.engine.ensure_engine": engine,
             "docker.engine.remove_engine": None,
             "features.backups.host.install_programs": None,
+            "features.closed_ports.remote.client_address": "127.0.0.1",
+            "features.closed_ports.remote.remove_unit": None,
             "features.firewall.host.check_ports": (),
             "features.firewall.host.remove_unit": None,
             "features.firewall.members.observe_filter": SimpleNamespace(address="10.0.0.2"),

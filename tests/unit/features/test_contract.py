@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable
 from dataclasses import dataclass
 
@@ -11,7 +12,7 @@ import pytest
 from metalswarm.features.network.plan import FILE
 from metalswarm.features.plan import FEATURES
 from metalswarm.runtime.server.unfinished import Unfinished
-from tests.unit.features.machine import FLOATING, KEYS, LOGIN, RULES, SWAPPINESS, TIMER, TUNNEL, ZONE
+from tests.unit.features.machine import FLOATING, KEYS, LOGIN, PORTS, RULES, SWAPPINESS, TIMER, TUNNEL, ZONE
 from tests.unit.features.test_ssh_keys import listing
 
 
@@ -53,6 +54,12 @@ CASES = {
         ("10.77.9.0/24", "fd00:9::/64"),
         file(RULES),
         lambda machine: machine.write(RULES, "other rules"),
+    ),
+    "closed_ports": Case(
+        lambda value: {"closed_ports": {"admins": [value]}},
+        ("10.77.9.0/24", "fd00:9::/64"),
+        file(PORTS),
+        lambda machine: machine.write(PORTS, "other rules"),
     ),
     "private_network": Case(
         lambda value: {"clusters": {"blue": {"private_network": {"mtu": value}, "swarm": {"interface": None}}}},
@@ -188,7 +195,7 @@ def test_a_removal_leaves_nothing_or_changes_nothing(stack, machine, feature, ca
     wanted = without if feature.removable else machine.snapshot()
     stack.up({}, foreseen=not case.at_creation) if how == "edit" else stack.destroy()
     if how == "destroy":
-        wanted = {path: content for path, content in wanted.items() if "watchdog" not in path and "runc" not in path}
+        wanted = {path: text for path, text in wanted.items() if not re.search("watchdog|runc|metalswarm-ports", path)}
         wanted = {path: content for path, content in wanted.items() if "images" not in path and path != TIMER[1:]}
     assert machine.snapshot() == wanted
 

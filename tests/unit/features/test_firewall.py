@@ -62,8 +62,8 @@ def test_a_boot_host_keeps_its_service(tmp_path):
 
 
 def test_a_stack_without_the_key_has_no_input_and_no_call(stack, monkeypatch):
-    for path in ("features.firewall.host.SCRIPT", "runtime.command.saved_state.read_state"):
-        monkeypatch.setattr(f"metalswarm.{path}", None)
+    for module in ("host", "members"):
+        monkeypatch.setattr(f"metalswarm.features.firewall.{module}.SCRIPT", None)
     stack.state = {}
     stack.up({})
     stack.refresh()

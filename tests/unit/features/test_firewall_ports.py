@@ -1,13 +1,15 @@
 """The firewall's rules, compared with the ports that services publish."""
 
+import json
+
 import pytest
 
 from metalswarm.compose.checking.checks import check_stacks
 from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.compose.previews.plan import plan_stack
 from metalswarm.compose.source import Source
+from metalswarm.errors import SettingsError
 from metalswarm.features.firewall.plan import FEATURE
-from metalswarm.settings.load import load_fleet
 from metalswarm.settings.problems import Problems
 from tests.unit.small_fleet import document, small_fleet
 
@@ -29,9 +31,11 @@ def publishing(*numbers, **more):
     return {"image": "db:1", "ports": ports, "deploy": {"placement": {"constraints": ["node.role == manager"]}}}
 
 
-def warnings(fleet, **services):
-    notes = check_stacks(fleet, "blue", [SOURCE], {"shop": {"services": services}}, Problems())
-    return [note for note in notes if "firewall" in note]
+def refusals(fleet, **services):
+    problems = Problems()
+    source = Source("shop", {"shop.yml": json.dumps({"services": services})})
+    check_stacks(fleet, "blue", [source], {"shop": {"services": services}}, problems)
+    return [line for line in problems.lines if "firewall" in line]
 
 
 def preview(old, new, last, now):
@@ -41,22 +45,22 @@ def preview(old, new, last, now):
 
 @pytest.mark.parametrize(
     ("db", "of_workers", "said"),
-    [(publishing(15432), None, "container's port instead of the published one. Add `15432: [admins]`"),
-     (publishing(5432, 15432), None, "port 15432/tcp of service shop_db is open to everyone on n1, n2, n3"),
-     (publishing(5432, protocol="udp"), None, "another protocol. Add `5432/udp: [admins]`"),
-     (publishing(None), None, "Publish a fixed port"),
-     (publishing(5432), {9100: "admins"}, "on n2, n3, because the rule for 5432/tcp is only in the firewall of other")],
+    [(publishing(15432), None, "container's port instead of the published one; allowed: `15432: [admins]`"),
+     (publishing(5432, 15432), None, "services.db.ports: opens 15432/tcp to everyone on n1, n2, n3"),
+     (publishing(5432, protocol="udp"), None, "another protocol; allowed: `5432/udp: [admins]`"),
+     (publishing(None), None, "allowed: a fixed port"),
+     (publishing(5432), {9100: "admins"}, "n2, n3, because the firewall's rule for 5432/tcp is only in the")],
 )  # fmt: skip
-def test_a_rule_that_misses_its_port_is_named(tmp_path, db, of_workers, said):
-    (warning,) = warnings(fleet(tmp_path, ADMINS, of_workers), db=db)
-    assert said in warning
+def test_a_rule_that_misses_its_port_is_refused(tmp_path, db, of_workers, said):
+    (refusal,) = refusals(fleet(tmp_path, ADMINS, of_workers), db=db)
+    assert said in refusal
 
 
-def test_rules_that_hit_their_ports_and_ports_that_are_open_on_purpose_get_no_warning(tmp_path):
-    assert not warnings(fleet(tmp_path, {"15000-16000": "admins"}), db=publishing(15432))
-    assert not warnings(fleet(tmp_path, ADMINS | {15432: "all"}), db=publishing(15432))
-    assert not warnings(fleet(tmp_path, ADMINS, {}), db=publishing(5432, mode="host"))
-    assert not warnings(fleet(tmp_path, ADMINS), db=publishing(5432), demo=publishing(15432))
+def test_rules_that_hit_their_ports_and_ports_that_are_open_on_purpose_pass(tmp_path):
+    assert not refusals(fleet(tmp_path, {"15000-16000": "admins"}), db=publishing(15432))
+    assert not refusals(fleet(tmp_path, ADMINS | {15432: "all"}), db=publishing(15432))
+    assert not refusals(fleet(tmp_path, ADMINS, {}), db=publishing(5432, mode="host"))
+    assert not refusals(fleet(tmp_path, ADMINS), db=publishing(5432), demo=publishing(15432))
 
 
 @pytest.mark.parametrize(
@@ -76,10 +80,23 @@ def test_the_preview_says_who_reaches_a_port_when_it_or_the_rules_change(tmp_pat
     assert "to everyone" in preview(guarded, without, db, db)[0]
 
 
-@pytest.mark.parametrize("of_cluster", [False, True])
-def test_a_firewall_that_applies_to_no_host_gets_a_warning(tmp_path, of_cluster):
-    wanted, said = document() | {"firewall": {"admins": ["10.77.9.1"]}}, []
-    wanted["pools"] = {"core": {"cluster": "blue", "hosts": ["n1", "n2", "n3"]}}
-    wanted["clusters"]["blue"] |= {"firewall": {"admins": ["10.77.9.2"]}} if of_cluster else {}
-    load_fleet(wanted, root=tmp_path, owner=small_fleet(tmp_path, wanted).owner, warnings=said)
-    assert any("move them to `clusters.blue.firewall`" in warning for warning in said) == of_cluster
+@pytest.mark.parametrize(
+    ("levels", "said"),
+    [
+        (("stack", "cluster"), "move the rules of `firewall` to `clusters.blue.firewall`"),
+        (("cluster", "core", "web"), "`clusters.blue.firewall` to `pools.core.firewall`, `pools.web.firewall`"),
+        (("stack", "core"), ""),
+    ],
+)
+def test_a_firewall_that_applies_to_no_host_is_refused(tmp_path, levels, said):
+    wanted = document()
+    wanted["pools"] = {"core": {"cluster": "blue", "hosts": ["n1"]}, "web": {"cluster": "blue", "hosts": ["n2"]}}
+    places = {"stack": wanted, "cluster": wanted["clusters"]["blue"], **wanted["pools"]}
+    for level in levels:
+        places[level]["firewall"] = {"admins": ["10.77.9.1"]}
+    if not said:
+        assert all("firewall" in host.features for host in small_fleet(tmp_path, wanted).hosts.values())
+        return
+    with pytest.raises(SettingsError, match="firewall: applies to no host") as refused:
+        small_fleet(tmp_path, wanted)
+    assert said in refused.value.next_step

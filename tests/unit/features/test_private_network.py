@@ -10,7 +10,6 @@ import pytest
 import yaml
 
 from metalswarm.cluster.quorum import judge, membership
-from metalswarm.components.internal import steps
 from metalswarm.compose.prepare import prepare_stacks
 from metalswarm.context import Context
 from metalswarm.docker.spec import EngineSpec
@@ -21,9 +20,9 @@ from metalswarm.features.private_network import peers, reach
 from metalswarm.features.private_network.files import SCRIPT, Survey
 from metalswarm.features.private_network.plan import FEATURE, objections
 from metalswarm.features.private_network.status import MeshStatus
+from metalswarm.host.firewall import Filter
 from metalswarm.settings.load import load_fleet
 from metalswarm.settings.secrets.credentials import Credentials
-from metalswarm.settings.writing.initial import first_fleet
 from metalswarm.wait import Run
 
 HOSTS = {"a": "203.0.113.1", "b": "198.51.100.7", "c": "2001:db8::9"}
@@ -230,7 +229,7 @@ def test_a_silent_peer_sends_data_to_the_host_so_that_it_renews_their_session(lo
 
     def probe(_, ssh, others):
         probes.append((ssh.access.host, *others))
-        return ["c"] if ssh.access.host == "a" else [*others]
+        return dict.fromkeys(["c"] if ssh.access.host == "a" else others, False)
 
     monkeypatch.setattr(reach, "probe", probe)
     monkeypatch.setattr(reach, "was_ready", lambda *_: True)
@@ -243,49 +242,31 @@ def test_a_host_that_is_cut_off_gets_one_line(load):
     assert ["c cannot reach a, b through" in str(one) for one in status.problems()] == [True]
 
 
-def test_public_addresses_get_one_warning_whose_edit_ends_it(load):
-    said = []
-    load(private_network=False, warnings=said)
-    (warning,) = said
-    edit = yaml.safe_load(re.search(r"set `clusters.blue.(firewall: .*?)`", warning)[1])
-    for hosts, cluster in ((HOSTS, edit), (HOSTS, {"private_network": True}), ({"n1": "10.1.1.1"}, {})):
-        load(hosts, warnings=said, **{"private_network": False, **cluster})
-    assert said == [warning]
+@pytest.mark.parametrize(
+    ("kind", "said"),
+    [("ufw", "ufw allow in on metalswarm0"), ("firewalld", "--zone=trusted"), ("", "admit the interface metalswarm0")],
+)
+def test_a_host_firewall_behind_a_working_tunnel_is_named_with_its_command(load, run, monkeypatch, kind, said):
+    ctx, _ = run(load())
+    monkeypatch.setattr(reach, "probe", lambda _, ssh, others: {"c": True} if ssh.access.host == "a" else {})
+    monkeypatch.setattr(reach, "was_ready", lambda *_: True)
+    monkeypatch.setattr(reach, "observe_filter", lambda _: Filter(kind))
+    step = reach.find_unreached(ctx, SimpleNamespace(access=ctx.access("a"))).next_step
+    assert (said in step, re.findall(r"\b[ac]\b", step), "51820" in step) == (True, ["c"], False)
 
 
-def test_a_firewall_that_opens_consul_to_everyone_gets_a_warning_whose_edit_closes_it(load):
-    said, firewall = [], {"admins": ["0.0.0.0/0"]}
-    load(private_network=False, firewall=firewall, warnings=said)
-    (warning,) = said
-    ports = yaml.safe_load(re.search(r"add `(.*?)` to `ports`", warning)[1])
-    fleet = load(private_network=False, firewall=firewall | {"ports": ports}, warnings=said)
-    assert said == [warning]
-    assert [port for port in (22, 8501) if FIREWALL.spec(fleet, "a").admits("192.0.2.200", f"{port}/tcp")] == [22]
-
-
-def test_the_preview_has_that_warning(load, tmp_path, monkeypatch):
-    said = []
-    hosts = load().hosts.values()
-    document = first_fleet(["hosts.yaml"], hosts, "blue")
-    document["clusters"]["blue"] |= {"private_network": False, "firewall": None}
-    engine = SimpleNamespace(
-        get_project=lambda: "shop", get_stack=lambda: "prod", log=SimpleNamespace(warn=said.append)
-    )
-    monkeypatch.setattr(steps, "pulumi", engine)
-    monkeypatch.setattr(steps, "read_secrets", lambda _: {})
-    monkeypatch.chdir(tmp_path)
-    steps.read_settings(document)
-    assert sum("open on the public addresses of a, b, c" in line for line in said) == 1
-
-
-@pytest.mark.parametrize(("address", "protected"), [("11.0.0.1", True), ("10.1.1.1", False), ("100.64.0.1", False)])
-def test_init_protects_public_addresses_and_leaves_ssh_open(load, tmp_path, address, protected):
-    document = first_fleet(["hosts.yaml"], load({"n1": address}, private_network=False).hosts.values(), "blue")
-    fleet = load_fleet(document, root=tmp_path, owner="shop/prod")
-    firewall = FIREWALL.spec(fleet, "n1")
-    assert (bool(fleet.clusters["blue"].private_network), bool(firewall)) == (protected, protected)
-    if firewall:
-        assert [port for port in (22, 2376, 2475, 8501) if firewall.admits("192.0.2.200", f"{port}/tcp")] == [22]
+@pytest.mark.parametrize(
+    ("admins", "ports", "reaches"),
+    [
+        (["0.0.0.0/0"], {}, []),
+        (["0.0.0.0/0", "10.1.0.0/16"], {}, ["10.1.0.1"]),
+        (["0.0.0.0/0"], {8501: "admins"}, ["192.0.2.200", "10.1.0.1"]),
+    ],
+)
+def test_admins_that_are_everyone_do_not_reach_consul_unless_its_port_is_named(load, admins, ports, reaches):
+    rules = FIREWALL.spec(load(private_network=False, firewall={"admins": admins, "ports": ports}), "a")
+    assert [client for client in ("192.0.2.200", "10.1.0.1") if rules.admits(client, "8501/tcp")] == reaches
+    assert rules.admits("192.0.2.200", "22/tcp")
 
 
 def test_a_member_keeps_its_tunnel_address(load):

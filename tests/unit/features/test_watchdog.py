@@ -43,7 +43,7 @@ def test_a_member_of_an_earlier_release_gets_it_without_a_drain(stack, machine):
     del stack.state["HostReady"]["revisions"]
     assert stack.status().condition == "other settings"
     stack.up({})
-    assert "`watchdog` is updated to revision" in stack.lines[0]
+    assert "`watchdog` is updated to revision" in "".join(stack.lines)
     assert (stack.status().ready, machine.events) == (True, [])
 
 

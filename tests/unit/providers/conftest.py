@@ -61,6 +61,7 @@ def begin(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, told: Told) -> Callab
     monkeypatch.setattr("metalswarm.rollout.system.change_system", create_autospec(change_system, return_value=[]))
     monkeypatch.setattr("metalswarm.features.host.change_features", create_autospec(change_features))
     monkeypatch.setattr("metalswarm.features.host.remove_features", create_autospec(remove_features))
+    monkeypatch.setattr("metalswarm.features.closed_ports.members.Members.admit_changed", lambda *_: None)
     monkeypatch.setattr("metalswarm.machine.lifecycle.find_end", create_autospec(find_end, return_value=""))
     monkeypatch.setattr("metalswarm.machine.observe.is_off", lambda ctx, bmc: False)
     monkeypatch.setattr("metalswarm.volumes.updating.update.ClusterVolumes", _VOLUMES)

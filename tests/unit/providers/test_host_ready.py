@@ -53,7 +53,7 @@ def test_a_firewall_that_blocks_the_cluster_is_a_warning(act, told, inputs) -> N
     act("metalswarm.machine.lifecycle.begin_incarnation", replace(REPORT, warnings=(blocked,)))
     outs = PROVIDER.create(inputs).outs
     assert told.warnings == [blocked]
-    assert "2377" not in str(outs), "it is no part of the state"
+    assert "blocks" not in str(outs), "it is no part of the state"
 
 
 def test_within_a_life_the_first_key_stays_the_only_one(act, inputs, born) -> None:

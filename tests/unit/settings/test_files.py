@@ -9,7 +9,7 @@ from typer.testing import CliRunner
 from metalswarm.cli.schema import app as schema_app
 from metalswarm.cli.validate import app as validate_app
 from metalswarm.errors import SettingsError
-from metalswarm.settings.load import load_fleet, load_stack_file, warn_of_ignored
+from metalswarm.settings.load import load_fleet, load_stack_file, refuse_ignored_keys
 from metalswarm.settings.models.stack_model import ReadyModel, resolve_ready
 from metalswarm.settings.secrets.credentials import secret_names, setup_commands
 from metalswarm.settings.spec import Fleet, PowerState, Purpose, ReadyFloors
@@ -112,11 +112,16 @@ def test_settings_that_pulumi_would_ignore_are_refused(tmp_path: Path) -> None:
         ("\ufeffboot: {}\r\nconfig: {}\r\nclusters:", ["boot", "clusters"]),
     ],
 )
-def test_an_update_warns_of_each_key_that_pulumi_ignores(tmp_path: Path, text: str, keys: list[str]) -> None:
+def test_an_update_refuses_each_key_that_pulumi_ignores(tmp_path: Path, text: str, keys: list[str]) -> None:
     file = tmp_path / "Pulumi.dev.yaml"
-    assert warn_of_ignored(file) == []
+    refuse_ignored_keys(file)
     file.write_bytes(text.encode())
-    assert [warning.split("`")[1] for warning in warn_of_ignored(file)] == keys
+    try:
+        refuse_ignored_keys(file)
+        problems = []
+    except SettingsError as error:
+        problems = error.problems
+    assert [problem.split(": ")[1] for problem in problems] == keys
 
 
 def test_validate_names_every_wrong_file(tmp_path: Path) -> None:

@@ -1,0 +1,40 @@
+"""The private network is the default of a new cluster with a public address. The state tells which cluster is new."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+import yaml
+
+from tests.engine.project import Project
+from tests.engine.test_released import NEWEST
+from tests.engine.test_released import stack as stack  # the fixture
+
+pytestmark = pytest.mark.engine
+
+TUNNEL = "in the private network"
+PROGRAM = """import metalswarm
+host = metalswarm.DockerHost("n1", address="10.77.1.11", bmc="none", ssh={"address": "203.0.113.11"})
+metalswarm.SwarmCluster("blue", consul=metalswarm.ConsulCluster("blue", servers=[host]), managers=[host])
+"""
+
+
+@pytest.fixture
+def release() -> Path:
+    return NEWEST
+
+
+def test_components_get_it(tmp_path: Path, pulumi_bin: Path) -> None:
+    assert TUNNEL in " ".join(Project(tmp_path, pulumi_bin).create(PROGRAM).preview().expect().output.split())
+
+
+def test_a_released_cluster_that_gets_a_public_address_stays_without_it(stack: Project) -> None:
+    file = stack.folder / "inventory/lab.yaml"
+    inventory = yaml.safe_load(file.read_text())
+    inventory["hosts"]["n5"]["ssh"] = {"address": "203.0.113.15"}
+    file.write_text(yaml.safe_dump(inventory))
+    shown = stack.preview().expect()
+    assert TUNNEL not in " ".join(shown.output.split())
+    assert "the cluster's ports are closed to strangers" in " ".join(shown.output.split())
+    assert set(shown.changes) == {"same", "update"}, shown.output
