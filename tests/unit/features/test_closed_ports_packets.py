@@ -54,6 +54,7 @@ networkls) echo ingress ;;
 networkinspect) if [ "$5" = docker_gwbridge ]; then cat attached; else cat peers; fi ;;
 ps-q) echo abc ;;
 inspect*) cat clients ;;
+events*) until iptables -t mangle -S METALSWARM-IN | grep -q RETURN; do sleep; done ;;
 *) exit 1 ;;
 esac
 """
@@ -66,7 +67,7 @@ class Network:
         for folder in (self.script.parent, root / "run", root / "bin"):
             folder.mkdir(parents=True)
         self.script.write_text(re.sub(r"(?<==)(?=/(etc|run)/)", str(root), SCRIPT.text))
-        programs = {"docker": DOCKER, "systemctl": "", "sync": ""} | {
+        programs = {"docker": DOCKER, "systemctl": "", "sync": "", "sleep": "exec /bin/sleep 0.2"} | {
             f"{name}{part}": f'exec {name}-{backend}{part} "$@"'
             for name in ("iptables", "ip6tables")
             for part in ("", "-save", "-restore")
@@ -198,3 +199,15 @@ def test_the_rules_of_the_host_stay_and_lost_rules_return(network: Network) -> N
     assert network.reached(STRANGER, prefix) == OTHER
     network.call("remove")
     assert rules() == own
+
+
+def test_the_service_that_follows_docker_admits_clients_and_repairs_the_rules(network: Network) -> None:
+    """It ends with the imitated `docker events`, which waits until the rules are whole."""
+    prefix = PREFIXES[0]
+    network.install()
+    (network.root / "clients").write_text("abc\n")
+    network.call("follow")
+    assert network.reached_by_container(MEMBER, prefix) == OTHER | CONSUL
+    network.shell("-c", "iptables -t mangle -F METALSWARM-IN")
+    network.call("follow")
+    assert network.reached(STRANGER, prefix) == OTHER
