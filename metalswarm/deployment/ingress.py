@@ -7,8 +7,8 @@ When an ignored task ends, the node also deletes rules that it only writes for t
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 
 from metalswarm.advice import UP
 from metalswarm.cluster.preview import names_in_short
@@ -22,15 +22,10 @@ from metalswarm.docker.api import DockerApi
 from metalswarm.errors import Cancelled, MetalError
 from metalswarm.host.connection import connect
 from metalswarm.parallel import in_parallel
+from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.managers import Managers
-from metalswarm.swarm.network.forwarding import (
-    Forwarding,
-    Gap,
-    describe_gaps,
-    find_gaps,
-    ingress_ports,
-    read_forwarding,
-)
+from metalswarm.swarm.network.forwarding import Answer, Forwarding, connect_to_ports, read_forwarding
+from metalswarm.swarm.network.port_gaps import Gap, Published, container_of, describe_gaps, find_gaps, ingress_ports
 from metalswarm.swarm.redundancy.observe import minimum_of
 from metalswarm.swarm.supervision.advice import STAYS_CLOSED, PortProblem
 from metalswarm.swarm.tasks.listing import read_candidates
@@ -41,13 +36,17 @@ from metalswarm.wait import Pending, wait_until
 _GOSSIP_SECONDS, _QUICK_GOSSIP_SECONDS = 60.0, 8.0
 # In these states, tasks come and go, or a replacement would start more tasks of a version that fails.
 _UNSETTLED = ("updating", "paused", "rollback_started", "rollback_paused")
+_UNEXPLAINED = (
+    "run `metalswarm doctor`, which examines the hosts and the network between them. The cause is unknown, so "
+    "Metalswarm restarts nothing"
+)
 
 
 @dataclass
 class _Survey:
     """The answers of the nodes about some services.
 
-    :ivar gaps: by service.
+    :ivar gaps: by service. Only those that are explained lead to new tasks.
     :ivar unread: the reason, by host.
     """
 
@@ -57,18 +56,24 @@ class _Survey:
     unread: dict[str, str] = field(default_factory=dict)
 
     @property
+    def wrong(self) -> set[str]:
+        return {name for name, gaps in self.gaps.items() if any(gap.is_explained for gap in gaps)}
+
+    @property
     def locally_wrong(self) -> set[str]:
         """The services for which waiting does not help, because a node is wrong about one of its own tasks."""
-        return {name for name, gaps in self.gaps.items() if any(gap.is_local for gap in gaps)}
+        return {name for name, gaps in self.gaps.items() if any(gap.is_explained and gap.is_local for gap in gaps)}
 
     def problems(self) -> Iterator[tuple[str, PortProblem]]:
         for name in self.services:
             if name in self.locally_wrong:
                 cure = f"{UP}: it replaces the tasks of {name}, which corrects its ports"
                 yield name, PortProblem(describe_gaps(self.gaps[name]), cure)
-            elif name in self.gaps:  # new tasks do not help a node that does not hear of them
+            elif name in self.wrong:  # new tasks do not help a node that does not hear of them
                 cure = "run `metalswarm doctor`, which examines the network between the hosts"
                 yield name, PortProblem(describe_gaps(self.gaps[name]), cure, is_warning=True)
+            elif name in self.gaps:
+                yield name, PortProblem(describe_gaps(self.gaps[name]), _UNEXPLAINED, is_warning=True)
             elif self.without_ipvs:
                 what = f"its ingress ports are closed on {names_in_short(self.without_ipvs)}, whose kernel has no IPVS"
                 cure = "install a kernel with the module ip_vs, or publish the ports with `mode: host`"
@@ -122,7 +127,7 @@ def open_ports(
     survey = ask_nodes()
     failures: dict[str, ServiceState] = {}
     # After a change of ports, a node may also have lost its rules with its last old task.
-    curable = survey.locally_wrong | (survey.gaps.keys() & {*map(name_of, changed)})
+    curable = survey.locally_wrong | (survey.wrong & {*map(name_of, changed)})
     if replaced := kept | (curable & may_restart):
         failures = Restart(ctx, cluster, managers, replaced).in_turn()
         survey = ask_nodes(replaced)
@@ -161,33 +166,82 @@ def _survey(
     hosts = reachable_hosts(ctx, ctx.fleet.clusters[cluster].hosts)
     nodes = {node.host: node.id for node in read_candidates(api) if node.id in ready and node.host in hosts}
     survey = _Survey([*map(name_of, published)])
-
-    def read(host: str) -> Forwarding | None:
-        try:
-            return read_forwarding(connect(ctx, host))
-        except Cancelled:
-            raise
-        except MetalError as error:
-            survey.unread[host] = error.brief
-            return None
+    inquiry = _Inquiry(ctx, api, nodes, survey)
 
     def probe() -> bool | Pending:
-        tasks = [*filter(is_wanted, running_tasks(api, published))]
-        asked = sorted({gap.host for gaps in survey.gaps.values() for gap in gaps} or nodes)
-        survey.gaps = {}
-        for host, seen in in_parallel(read, asked).items():
-            if seen and not seen.has_ipvs:
-                survey.without_ipvs.append(host)
-            elif seen:
-                for entry in published:
-                    for gap in find_gaps(host, nodes[host], seen, ingress_ports(entry), tasks_of(entry, tasks)):
-                        survey.gaps.setdefault(name_of(entry), []).append(gap)
+        inquiry.ask(published)
         if survey.gaps.keys() - survey.locally_wrong:
             return Pending("; ".join(f"{name}: {describe_gaps(gaps)}" for name, gaps in survey.gaps.items()), False)
         return True
 
     wait_until("the nodes forward the published ports", probe, deadline=ctx.run.deadline(seconds), interval=2.0)
     return survey
+
+
+@dataclass
+class _Inquiry:
+    """Rounds of questions to the nodes, whose answers go into a survey.
+
+    :ivar nodes: their IDs, by host.
+    """
+
+    ctx: Context
+    api: DockerApi
+    nodes: Mapping[str, str]
+    survey: _Survey
+
+    def ask(self, services: Sequence[Entry]) -> None:
+        """Ask the nodes that had a gap in the last round, or else all."""
+        asked = {gap.host for gaps in self.survey.gaps.values() for gap in gaps} or self.nodes.keys()
+        tasks = self._tasks(services)
+        # All listeners are read before any connection, so that a task which is still starting explains a refusal.
+        read = self._read(asked, tasks)
+        listeners = [listener for seen in read.values() for listener in seen.listeners]
+        published = {name_of(entry): Published.of(entry, tasks_of(entry, tasks), listeners) for entry in services}
+        able = [host for host in read if host in asked and read[host].has_ipvs]
+
+        def try_ports(ssh: Ssh, host: str) -> Mapping[str, Answer]:
+            return connect_to_ports(ssh, [port for one in published.values() for port in one.to_try(read[host])])
+
+        self.survey.gaps = {}
+        for host, answers in self._on_hosts(try_ports, able).items():
+            for name, one in published.items():
+                for gap in find_gaps(host, self.nodes[host], read[host], answers, one):
+                    self.survey.gaps.setdefault(name, []).append(gap)
+        if self.survey.gaps:
+            self._doubt_changed(services, tasks)
+
+    def _tasks(self, services: Sequence[Entry]) -> list[Entry]:
+        return [*filter(is_wanted, running_tasks(self.api, services))]
+
+    def _read(self, asked: Collection[str], tasks: Sequence[Entry]) -> dict[str, Forwarding]:
+        """Read the asked hosts, and the hosts of the tasks."""
+        containers = {
+            host: [container_of(task) for task in tasks if task["NodeID"] == node] for host, node in self.nodes.items()
+        }
+        hosts = sorted(host for host in self.nodes if host in asked or containers[host])
+        read = self._on_hosts(lambda ssh, host: read_forwarding(ssh, containers[host]), hosts)
+        self.survey.without_ipvs = sorted({*self.survey.without_ipvs, *(h for h in read if not read[h].has_ipvs)})
+        return read
+
+    def _doubt_changed(self, services: Sequence[Entry], tasks: Sequence[Entry]) -> None:
+        """A task that has ended or started during the round may be the cause of its service's gaps."""
+        before, now = ({(task["ServiceID"], id_of(task)) for task in some} for some in (tasks, self._tasks(services)))
+        changed = {service for service, _ in before ^ now}
+        for name in self.survey.gaps.keys() & {name_of(entry) for entry in services if id_of(entry) in changed}:
+            self.survey.gaps[name] = [replace(gap, is_explained=False) for gap in self.survey.gaps[name]]
+
+    def _on_hosts[T](self, question: Callable[[Ssh, str], T], hosts: Sequence[str]) -> dict[str, T]:
+        def ask(host: str) -> T | None:
+            try:
+                return question(connect(self.ctx, host), host)
+            except Cancelled:
+                raise
+            except MetalError as error:
+                self.survey.unread[host] = error.brief
+                return None
+
+        return {host: answer for host, answer in in_parallel(ask, hosts).items() if answer is not None}
 
 
 def _with_kept_tasks(services: Sequence[Entry], tasks: Sequence[Entry]) -> set[str]:

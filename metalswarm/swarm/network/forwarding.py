@@ -1,118 +1,122 @@
-"""The rules with which a node forwards ingress ports, compared with the ports and tasks of a service.
+"""Observations of a node's ingress ports: the sockets of its tasks, the answers to connections, and Docker's rules.
 
 A node sends a published port into its ingress sandbox. A rule there marks the packets, and IPVS spreads each mark over
-the addresses of the tasks. Reading these tables needs no answer from the service, so it works for UDP too.
+the addresses of the tasks. Docker does not document these rules, so they count only if they have the known form.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+from enum import StrEnum
 from ipaddress import IPv4Address
-from typing import Any
 
-from metalswarm.cluster.preview import names_in_short
-from metalswarm.host.script import HostScript
+from metalswarm.host.script import HostScript, parse_result
 from metalswarm.ssh.session import Ssh
 
-_Entry = Mapping[str, Any]
+_READ = HostScript.load(__package__, "forwarding.sh")
+_CONNECT = HostScript.load(__package__, "connect_to_ports.sh")
 
-_SCRIPT = HostScript.load(__package__, "forwarding.sh")
 _PORT = r"-p (\w+) (?:.* )?--dport (\d+)"
-_ENTERS = re.compile(rf"^-A DOCKER-INGRESS {_PORT} .*-j DNAT ", re.MULTILINE)
+# The chain is DOCKER-INGRESS before Docker 29.8, and since then DOCKER, which also has the ports in host mode.
+_ENTERS = re.compile(rf"^-A \S+ (?:.* )?{_PORT} .*-j DNAT --to-destination ([\d.]+):", re.MULTILINE)
+_ADDRESSES = re.compile(r"^\d+: \S+ +inet ([\d.]+)/", re.MULTILINE)
+# Docker writes this rule with a node's first service, and keeps it. Without it, empty tables prove nothing.
+_USES_IPVS = re.compile(r"^-A POSTROUTING .*-m ipvs ", re.MULTILINE)
 _MARKS = re.compile(rf"^-A PREROUTING {_PORT} .*-j MARK --set-x?mark (\w+)", re.MULTILINE)
 _BALANCERS = re.compile(r"^FWM +(\w+) .*((?:\n +-> .*)*)", re.MULTILINE)
 _BACKENDS = re.compile(r"-> (\w{8}):\w+ +\w+ +(\d+)")
 
 
-@dataclass(frozen=True)
-class Forwarding:
-    """The tables of one node.
+class Answer(StrEnum):
+    """The result of a connection from a host to its own address. An open UDP port is silent."""
 
-    :ivar backends: addresses that get new connections, by published port, such as `80/tcp`.
+    ACCEPTED = "accepted"
+    REFUSED = "refused"
+    SILENT = "silent"
+    TAKEN = "taken"
+    """A program of the host has accepted it."""
+
+
+@dataclass(frozen=True)
+class Listener:
+    """A socket in a container.
+
+    :ivar address: `0.0.0.0` or `*` for all IPv4 addresses.
+    :ivar port: such as `80/tcp`.
     """
 
-    backends: Mapping[str, frozenset[str]] = field(default_factory=dict)
+    container: str
+    address: str
+    port: str
+
+
+@dataclass(frozen=True)
+class Forwarding:
+    """The state of one node. Ports are written like `80/tcp`.
+
+    :ivar backends: addresses that get new connections in the sandbox, by port. None if its rules have an unknown form.
+    :ivar entering: the ports that a known rule sends into the sandbox. Others may get there in an unknown way.
+    """
+
+    backends: Mapping[str, frozenset[str]] | None = None
+    entering: frozenset[str] = frozenset()
+    listeners: tuple[Listener, ...] = ()
     has_ipvs: bool = True
 
 
 @dataclass(frozen=True)
-class Gap:
-    """A port that a node does not forward as its service says.
-
-    :ivar what: a clause about the node, with `{ports}` in it.
-    :ivar is_local: it concerns a task on this very node, so it is no delay of Swarm's gossip.
-    """
-
-    host: str
-    port: str
-    what: str
-    is_local: bool
+class _Output:
+    has_ipvs: bool = True
+    socket: tuple[str, ...] = ()
+    sandbox: tuple[str, ...] = ()
+    host: tuple[str, ...] = ()
 
 
-def read_forwarding(ssh: Ssh) -> Forwarding:
-    return parse_forwarding(ssh.script(_SCRIPT.text).stdout)
+def read_forwarding(ssh: Ssh, containers: Collection[str]) -> Forwarding:
+    """:param containers: IDs of those whose sockets are wanted."""
+    return _forwarding_of(_READ.ask(ssh, _Output, *containers))
 
 
 def parse_forwarding(output: str) -> Forwarding:
     """Parse the output of `forwarding.sh`."""
-    if output.strip() == "no IPVS":
-        return Forwarding(has_ipvs=False)
-    entering = {f"{number}/{protocol}" for protocol, number in _ENTERS.findall(output)}
-    # Of several rules for one port, the last one decides.
-    marks = {f"{number}/{protocol}": int(mark, 0) for protocol, number, mark in _MARKS.findall(output)}
+    return _forwarding_of(parse_result(_Output, output))
+
+
+def connect_to_ports(ssh: Ssh, ports: Collection[str]) -> dict[str, Answer]:
+    """Open a connection to each TCP port, and send one datagram to each UDP port."""
+    output = _CONNECT.run(ssh, *ports) if ports else ""
+    return {port: Answer(answer) for port, answer in map(str.split, output.splitlines())}
+
+
+def _forwarding_of(output: _Output) -> Forwarding:
+    sandbox = "\n".join(output.sandbox)
+    addresses = _ADDRESSES.findall(sandbox)
+    rules = _ENTERS.findall("\n".join(output.host))
+    entering = frozenset(f"{number}/{protocol}" for protocol, number, target in rules if target in addresses)
+    return Forwarding(_backends(sandbox), entering, tuple(map(_listener, output.socket)), output.has_ipvs)
+
+
+def _listener(line: str) -> Listener:
+    container, protocol, socket = line.split()
+    address, _, number = socket.rpartition(":")
+    return Listener(container, address, f"{number}/{protocol}")
+
+
+def _backends(sandbox: str) -> dict[str, frozenset[str]] | None:
+    rules, rows = _MARKS.findall(sandbox), _BALANCERS.findall(sandbox)
+    # Each rule and each row of IPVS must be understood. One arrow is in the heading.
+    is_complete = len(rules) == sandbox.count("-A PREROUTING ") and (
+        sum(len(_BACKENDS.findall(lines)) for _, lines in rows) == sandbox.count(" -> ") - 1
+    )
+    if not (is_complete and _USES_IPVS.search(sandbox)):
+        return None
     balancers = {
         int(mark, 16): frozenset(
-            str(IPv4Address(int(address, 16))) for address, weight in _BACKENDS.findall(rows) if int(weight)
+            str(IPv4Address(int(address, 16))) for address, weight in _BACKENDS.findall(lines) if int(weight)
         )
-        for mark, rows in _BALANCERS.findall(output)
+        for mark, lines in rows
     }
-    return Forwarding({port: balancers.get(mark, frozenset()) for port, mark in marks.items() if port in entering})
-
-
-def ingress_ports(service: _Entry) -> list[str]:
-    """Return the ports that a service publishes on every node, with those that Swarm has chosen."""
-    ports = (service.get("Endpoint") or {}).get("Ports") or ()
-    return [
-        f"{port['PublishedPort']}/{port.get('Protocol', 'tcp')}"
-        for port in ports
-        if port.get("PublishMode", "ingress") == "ingress" and port.get("PublishedPort")
-    ]
-
-
-def find_gaps(host: str, node: str, seen: Forwarding, ports: Collection[str], tasks: Sequence[_Entry]) -> Iterator[Gap]:
-    """Compare the tables of a node with one service.
-
-    :param node: ID of the host's node.
-    :param tasks: those of the service that should get connections.
-    """
-    for port in dict.fromkeys([*ports, *seen.backends]):
-        reached = [task for task in tasks if _ingress_address(task) in seen.backends.get(port, ())]
-        if port in ports:
-            wrong = [task for task in tasks if task not in reached]
-            what = f"{{ports}} forwarded to only {len(reached)} of {len(tasks)} tasks" if reached else "{ports} closed"
-        else:
-            wrong, what = reached, "{ports} no longer published, but still open"
-        if wrong:
-            yield Gap(host, port, what, is_local=any(task.get("NodeID") == node for task in wrong))
-
-
-def describe_gaps(gaps: Collection[Gap]) -> str:
-    """Describe the gaps of one service, such as `port 81/tcp is closed on n1, n2`."""
-    ports_of_hosts: dict[tuple[str, str], list[str]] = {}
-    for gap in gaps:
-        ports_of_hosts.setdefault((gap.what, gap.host), []).append(gap.port)
-    hosts_of_texts: dict[str, list[str]] = {}
-    for (what, host), ports in ports_of_hosts.items():
-        subject = f"ports {names_in_short(ports)} are" if len(ports) > 1 else f"port {ports[0]} is"
-        hosts_of_texts.setdefault(what.format(ports=subject), []).append(host)
-    return "; ".join(f"{text} on {names_in_short(sorted(hosts))}" for text, hosts in hosts_of_texts.items())
-
-
-def _ingress_address(task: _Entry) -> str:
-    """Return an empty string for a task that was started without ingress ports."""
-    for attachment in task.get("NetworksAttachments") or ():
-        if attachment["Network"]["Spec"].get("Ingress") and attachment.get("Addresses"):
-            return str(attachment["Addresses"][0]).partition("/")[0]
-    return ""
+    # Of several rules for one port, the last one decides.
+    return {f"{number}/{protocol}": balancers.get(int(mark, 0), frozenset()) for protocol, number, mark in rules}

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from contextlib import nullcontext
+from dataclasses import replace
+from itertools import count
 from types import SimpleNamespace
 
 import pytest
@@ -11,16 +13,17 @@ from metalswarm.commands.status.stacks import compare_stacks
 from metalswarm.deployment import ingress
 from metalswarm.deployment.drift import CLOSED_PORT, describe_drift
 from metalswarm.errors import MetalError
-from metalswarm.swarm.network.forwarding import Forwarding
+from metalswarm.swarm.network.forwarding import Answer, Forwarding, Listener
 from metalswarm.swarm.supervision.advice import PortProblem, SwarmServices, advise
 from tests.waiting import hurried
 
-OPEN, CLOSED = Forwarding({"80/tcp": frozenset(["10.0.0.4"])}), Forwarding()
+OPEN, CLOSED = Forwarding({"80/tcp": frozenset(["10.0.0.4"])}, frozenset(["80/tcp"])), Forwarding({})
+UNKNOWN = Forwarding()
 HOSTS = ("n1", "n2")
 
 
 def service(*ports, update=None):
-    endpoint = {"Ports": [{"Protocol": "tcp", "PublishedPort": port, "PublishMode": "ingress"} for port in ports]}
+    endpoint = {"Ports": [{"Protocol": "tcp", "PublishedPort": port, "TargetPort": 8080} for port in ports]}
     spec = {"Name": "site_web", "Mode": {"Replicated": {"Replicas": 1}}, "TaskTemplate": {}, "EndpointSpec": endpoint}
     status = {"UpdateStatus": {"State": update, "StartedAt": "now"}} if update else {}
     return {"ID": "web", "Spec": spec, "Endpoint": endpoint, **status}
@@ -30,23 +33,31 @@ def service(*ports, update=None):
 def update(monkeypatch):
     """Return a function that runs the step for one service, whose task is on n1."""
 
-    def run(before, now, tables, *, cure="", named=(), placement=None, afterwards=None):
+    def run(before, now, tables, *, cure="", named=(), placement=None, afterwards=None, answer=None, ids=None):
         """Run the step.
 
         :param cure: the kind of restart after which all nodes forward the port.
         :param afterwards: the tables when the old tasks have ended.
+        :param answer: to a connection before the cure. Without one, the task does not listen.
+        :param ids: of the task, at each look.
         """
         result = SimpleNamespace(restarts=[], warnings=[])
         attachment = {"Network": {"Spec": {"Ingress": True}}, "Addresses": ["10.0.0.4/24"]}
-        task = {"ServiceID": "web", "NodeID": "n1", "Status": {"State": "running"}, "DesiredState": "running"}
+        task = {"ServiceID": "web", "NodeID": "n1", "DesiredState": "running"}
+        task |= {"Status": {"State": "running", "ContainerStatus": {"ContainerID": "c"}}}
         task |= {"Spec": {"Placement": placement}, "NetworksAttachments": [attachment]}
         nodes = [{"ID": host, "Status": {"State": "ready"}} for host in HOSTS]
-        api = SimpleNamespace(services=lambda: [now], service_tasks=lambda ids: [task], nodes=lambda: nodes)
+        api = SimpleNamespace(services=lambda: [now], nodes=lambda: nodes)
+        api.service_tasks = lambda _: [{**task, "ID": next(ids) if ids else "task"}]
 
-        def read(host):
+        def read(host, containers):
             if isinstance(tables[host], MetalError):
                 raise tables[host]
-            return OPEN if cure in result.restarts else tables[host]
+            listeners = tuple(Listener(each, "*", "8080/tcp") for each in containers if answer)
+            return replace(OPEN if cure in result.restarts else tables[host], listeners=listeners)
+
+        def connect_to_ports(host, ports):
+            return dict.fromkeys(ports, Answer.ACCEPTED if cure in result.restarts else answer)
 
         def restart(kind):
             result.restarts.append(kind)
@@ -57,6 +68,7 @@ def update(monkeypatch):
         for name, value in {
             "connect": lambda ctx, host: host,
             "read_forwarding": read,
+            "connect_to_ports": connect_to_ports,
             "reachable_hosts": lambda ctx, hosts: hosts,
             "read_candidates": lambda api: [SimpleNamespace(id=host, host=host) for host in HOSTS],
             "Restart": lambda *given: ways,
@@ -162,3 +174,29 @@ def test_a_node_that_does_not_hear_of_other_nodes_restarts_nothing(update):
     result = update(service(80), service(80), {"n1": OPEN, "n2": CLOSED}, named=["site_web"])
     assert (result.restarts, result.failures) == ([], {})
     assert "port 80/tcp is closed on n2; run `metalswarm doctor`" in result.warnings[0]
+
+
+def test_a_port_that_accepts_connections_is_open_whatever_the_rules_look_like(update):
+    for tables in (UNKNOWN, CLOSED):
+        result = update(service(81), service(80), everywhere(tables), answer=Answer.ACCEPTED)
+        assert (result.restarts, result.warnings, result.failures) == ([], [], {})
+
+
+def test_a_port_that_refuses_although_its_task_listens_is_opened_whatever_the_rules_look_like(update):
+    result = update(service(81), service(80), everywhere(UNKNOWN), answer=Answer.REFUSED, cure="in turn")
+    assert (result.restarts, result.warnings, result.failures) == (["in turn"], [], {})
+
+
+@pytest.mark.parametrize(
+    ("tables", "answer"),
+    [(UNKNOWN, None), (UNKNOWN, Answer.SILENT), (CLOSED, Answer.TAKEN), (OPEN, Answer.REFUSED), (OPEN, Answer.SILENT)],
+)
+def test_an_unexplained_observation_restarts_nothing(update, tables, answer):
+    result = update(service(81), service(80), everywhere(tables), answer=answer, named=["site_web"])
+    assert (result.restarts, result.failures) == ([], {})
+    assert result.warnings[0].endswith("The cause is unknown, so Metalswarm restarts nothing")
+
+
+def test_a_task_that_is_replaced_during_the_check_explains_no_closed_port(update):
+    result = update(service(81), service(80), everywhere(CLOSED), answer=Answer.REFUSED, ids=count())
+    assert (result.restarts, result.failures) == ([], {})

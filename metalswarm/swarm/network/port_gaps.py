@@ -1,0 +1,148 @@
+"""The ingress ports of a service that a node does not serve as it should. No I/O.
+
+A connection decides whether a port is open. Docker's rules tell only what a connection cannot: which tasks are behind
+the port, and the state of a port that gives no answer, because it is UDP or because its tasks do not listen.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Self
+
+from metalswarm.cluster.preview import names_in_short
+from metalswarm.swarm.network.forwarding import Answer, Forwarding, Listener
+
+_Entry = Mapping[str, Any]
+
+_CLOSED = "{ports} closed"
+_UNEXPLAINED = {
+    Answer.REFUSED: "{ports} forwarded by Docker, but refusing connections",
+    Answer.SILENT: "{ports} not answering",
+    Answer.TAKEN: "{ports} answered by a program outside Docker",
+    None: "{ports} impossible to check with a connection, and not found in Docker's rules",
+}
+
+
+@dataclass(frozen=True)
+class Gap:
+    """A port that a node does not serve as its service says.
+
+    :ivar what: a clause about the node, with `{ports}` in it.
+    :ivar is_local: it concerns a task on this very node, so it is no delay of Swarm's gossip.
+    :ivar is_explained: Docker certainly does not forward the port to the right tasks.
+    """
+
+    host: str
+    port: str
+    what: str
+    is_local: bool
+    is_explained: bool = True
+
+
+@dataclass(frozen=True)
+class Published:
+    """The ingress ports of a service.
+
+    :ivar tasks: those that should get connections.
+    :ivar listening: the ports for which every task has a socket, so that no task refuses them.
+    """
+
+    ports: Sequence[str]
+    tasks: Sequence[_Entry]
+    listening: frozenset[str]
+
+    @classmethod
+    def of(cls, service: _Entry, tasks: Sequence[_Entry], listeners: Collection[Listener]) -> Self:
+        ports, sockets = ingress_ports(service), [_sockets_of(task, listeners) for task in tasks]
+        listening = (port for port, target in ports.items() if tasks and all(target in own for own in sockets))
+        return cls([*ports], tasks, frozenset(listening))
+
+    def to_try(self, seen: Forwarding) -> list[str]:
+        """Return the ports to connect to. A task receives a datagram as data, so UDP is tried only in doubt."""
+        return [port for port in sorted(self.listening) if port.endswith("/tcp") or not _is_forwarded(port, seen)]
+
+
+def ingress_ports(service: _Entry) -> dict[str, str]:
+    """Return the ports that a service publishes on every node, with those that Swarm has chosen, and their targets."""
+    ports = (service.get("Endpoint") or {}).get("Ports") or ()
+    return {
+        f"{port['PublishedPort']}/{protocol}": f"{port.get('TargetPort')}/{protocol}"
+        for port in ports
+        if port.get("PublishMode", "ingress") == "ingress" and port.get("PublishedPort")
+        for protocol in [port.get("Protocol", "tcp")]
+    }
+
+
+def container_of(task: _Entry) -> str:
+    return str(task["Status"].get("ContainerStatus", {}).get("ContainerID", ""))
+
+
+def find_gaps(
+    host: str, node: str, seen: Forwarding, answers: Mapping[str, Answer], service: Published
+) -> Iterator[Gap]:
+    """Compare a node with one service.
+
+    :param node: ID of the host's node.
+    :param answers: of all ports that were tried on this node.
+    """
+    backends = seen.backends
+    if any(answer is Answer.ACCEPTED and not (backends or {}).get(port) for port, answer in answers.items()):
+        backends = None  # an open port that the rules do not show: they mean something else
+    for port in dict.fromkeys([*service.ports, *(backends or ())]) if service.tasks else ():
+        behind = (backends or {}).get(port, frozenset())
+        reached = [task for task in service.tasks if _ingress_address(task) in behind]
+        missed = [task for task in service.tasks if task not in reached]
+        answer, is_forwarded = answers.get(port), bool(behind) and port in seen.entering
+        if port not in service.ports:
+            if reached and is_forwarded:
+                yield Gap(host, port, "{ports} no longer published, but still open", _runs_on(node, reached))
+        elif answer is Answer.TAKEN and not is_forwarded:
+            yield Gap(host, port, _UNEXPLAINED[answer], is_local=False, is_explained=False)
+        elif backends is not None and missed:
+            some = f"{{ports}} forwarded to only {len(reached)} of {len(service.tasks)} tasks"
+            yield Gap(host, port, some if reached or answer is Answer.ACCEPTED else _CLOSED, _runs_on(node, missed))
+        elif answer is Answer.REFUSED and not is_forwarded:
+            yield Gap(host, port, _CLOSED, _runs_on(node, service.tasks))
+        elif not _seems_open(port, answer, is_forwarded=is_forwarded):
+            yield Gap(host, port, _UNEXPLAINED[answer], is_local=False, is_explained=False)
+
+
+def describe_gaps(gaps: Collection[Gap]) -> str:
+    """Describe the gaps of one service, such as `port 81/tcp is closed on n1, n2`."""
+    ports_of_hosts: dict[tuple[str, str], list[str]] = {}
+    for gap in gaps:
+        ports_of_hosts.setdefault((gap.what, gap.host), []).append(gap.port)
+    hosts_of_texts: dict[str, list[str]] = {}
+    for (what, host), ports in ports_of_hosts.items():
+        subject = f"ports {names_in_short(ports)} are" if len(ports) > 1 else f"port {ports[0]} is"
+        hosts_of_texts.setdefault(what.format(ports=subject), []).append(host)
+    return "; ".join(f"{text} on {names_in_short(sorted(hosts))}" for text, hosts in hosts_of_texts.items())
+
+
+def _seems_open(port: str, answer: Answer | None, *, is_forwarded: bool) -> bool:
+    if answer is None:
+        return is_forwarded
+    return answer is not Answer.REFUSED and (answer is not Answer.SILENT or port.endswith("/udp"))
+
+
+def _is_forwarded(port: str, seen: Forwarding) -> bool:
+    return port in seen.entering and bool((seen.backends or {}).get(port))
+
+
+def _runs_on(node: str, tasks: Sequence[_Entry]) -> bool:
+    return any(task.get("NodeID") == node for task in tasks)
+
+
+def _sockets_of(task: _Entry, listeners: Collection[Listener]) -> set[str]:
+    """Return the ports on which a task listens in the ingress network."""
+    container, addresses = container_of(task), ("0.0.0.0", "*", _ingress_address(task))
+    return {each.port for each in listeners if each.container == container and each.address in addresses}
+
+
+def _ingress_address(task: _Entry) -> str:
+    """Return an empty string for a task that was started without ingress ports."""
+    for attachment in task.get("NetworksAttachments") or ():
+        if attachment["Network"]["Spec"].get("Ingress") and attachment.get("Addresses"):
+            return str(attachment["Addresses"][0]).partition("/")[0]
+    return ""
