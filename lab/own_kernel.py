@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import os
 import shutil
+from collections.abc import Sequence
 from pathlib import Path
 
 from lab.image import ensure_image
@@ -21,24 +22,28 @@ _INSTALLED = {
     System.DEBIAN_13: ("docker.io", "docker-cli", "rsync", "python3", "lego", "wireguard-tools"),
 }
 
-# Arguments: ROOT REPOSITORY PACKAGE...
+# Arguments: ROOT PACKAGES REPOSITORY...
 _INSTALL = """\
 set -eu
-root=$1 repository=$2
+root=$1 packages=$2
 shift 2
 export DEBIAN_FRONTEND=noninteractive TMPDIR=/tmp
 mount -t proc proc "$root/proc"
 mount -t tmpfs tmpfs "$root/tmp"
-mkdir -p "$root/tmp/packages" "$root/tmp/lists/partial"
-mount --bind -o ro "$repository" "$root/tmp/packages"
-echo 'deb [trusted=yes] file:/tmp/packages ./' >"$root/tmp/sources.list"
+mkdir -p "$root/tmp/lists/partial"
+for repository; do
+    inside=/tmp/${repository##*/}
+    mkdir "$root$inside"
+    mount --bind -o ro "$repository" "$root$inside"
+    echo "deb [trusted=yes] file:$inside ./" >>"$root/tmp/sources.list"
+done
 printf '#!/bin/sh\\nexit 101\\n' | install /dev/stdin "$root/usr/sbin/policy-rc.d"
 apt() {
     chroot "$root" apt-get -qq -oDir::Etc::sourcelist=/tmp/sources.list -oDir::State::lists=/tmp/lists \\
         -oDir::Cache=/tmp -oDpkg::Options::=--force-unsafe-io -oDpkg::Use-Pty=0 "$@"
 }
 apt update
-apt install --yes --no-install-recommends "$@"
+apt install --yes --no-install-recommends $packages
 rm "$root/usr/sbin/policy-rc.d"
 """
 
@@ -50,15 +55,19 @@ def ensure_own_kernel(lab: LabSpec, run: Run) -> tuple[Path, Path]:
 
     def make(draft: Path) -> None:
         run.progress("own kernel: fetching User-mode Linux, and installing Docker for it, about a minute")
-        root = draft / "root"
-        output(["cp", "--archive", str(image), str(root)])
-        install = ["sh", "-c", _INSTALL, "install", str(root), str(packages), *_INSTALLED[lab.system]]
-        output(["setpriv", "--pdeathsig", "KILL", *namespaced(install)])
-        _unpack_kernel(draft, root)
+        copy_with_packages(image, draft / "root", [packages], _INSTALLED[lab.system])
+        _unpack_kernel(draft, draft / "root")
 
     key = hashlib.sha256(Path(__file__).read_bytes() + packages.name.encode()).hexdigest()[:12]
     made = made_once(lab.cache / f"own-kernel-{lab.system}-{key}", make)
     return supplied or made / "linux", made / "root"
+
+
+def copy_with_packages(image: Path, root: Path, repositories: Sequence[Path], packages: Sequence[str]) -> None:
+    """Copy a system to `root`, and install packages in the copy."""
+    output(["cp", "--archive", str(image), str(root)])
+    install = ["sh", "-c", _INSTALL, "install", str(root), " ".join(packages), *map(str, repositories)]
+    output(["setpriv", "--pdeathsig", "KILL", *namespaced(install)])
 
 
 def _supplied_kernel() -> Path | None:

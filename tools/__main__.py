@@ -47,10 +47,10 @@ def gitea_runner() -> Path:
 
 
 def dockerd() -> Path:
-    """Return the daemon of Docker Engine 29, which Debian does not have."""
+    """Return the daemon of Docker Engine 29, which Debian does not have. The module's `releases/` names its version."""
     moby, tags = "github.com/moby/moby/v2", "exclude_graphdriver_btrfs,exclude_graphdriver_zfs"
     variable = f"{moby}/dockerversion.Version"
-    return go_program(ROOT / "tools/go/dockerd", f"{moby}/cmd/dockerd", "29.5.2", version_variable=variable, tags=tags)
+    return go_program(ROOT / "tools/go/dockerd", f"{moby}/cmd/dockerd", "29.8.1", version_variable=variable, tags=tags)
 
 
 def demo_metal() -> None:

@@ -31,7 +31,7 @@ _REPLICATED = "lab/replicated_database (long)"
 _STORY = "lab/main_path"
 """Job in which one cluster goes from its first update to the repair of a dead host."""
 _EMULATED = ("boot_host", "boot_parts", "console", "first_rack", "media", "netboot", "over_ssh", "production")
-_OWN_KERNEL = ("application_ingress", "own_kernel", "power_cut")
+_OWN_KERNEL = ("application_ingress", "newest_engine", "own_kernel", "power_cut")
 
 
 def is_too_long(job: str, seconds: float) -> bool:
@@ -78,7 +78,8 @@ class Group:
     @property
     def needs_modern_hosts(self) -> bool:
         """Other jobs with modern hosts also run on ordinary ones."""
-        return self.path in ("tests/lab/test_modern_host.py", "tests/unit/host/test_uutils.py")
+        in_lab = ("tests/lab/test_modern_host.py", "tests/lab/test_newest_engine.py")
+        return self.path in (*in_lab, "tests/unit/host/test_uutils.py")
 
     def is_about(self, changed: Iterable[str]) -> bool:
         """Check for one of the changed files, or directories, among those that the module tests."""

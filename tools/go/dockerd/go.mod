@@ -1,5 +1,5 @@
 module metalswarm/tools/dockerd
 
-go 1.25.5
+go 1.26.3
 
-require github.com/moby/moby/v2 v2.0.0-beta.15
+require github.com/moby/moby/v2 v2.0.0-beta.24
