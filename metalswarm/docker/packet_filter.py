@@ -3,21 +3,24 @@
 from __future__ import annotations
 
 from metalswarm.advice import on_host, refresh_docker, restart_docker
+from metalswarm.docker.api import PASSING_ERRORS, DockerApi
 from metalswarm.host.plan import Shortfall
 from metalswarm.ssh.session import Ssh
 
 __all__ = ["find_lost_rules", "find_no_forwarding", "no_forwarding", "restore_forwarding"]
 
+# Earlier major versions of Docker Engine have only iptables.
+_FIRST_WITH_CHOICE = 29
 
-# Prints each chain that has lost its rules for Docker. An engine adds them at its start, unless its configuration says
-# otherwise. Without a bridge it needs none.
+# Prints each chain without rules for Docker. An engine that uses iptables adds them at its start, unless its
+# configuration says otherwise. Without a bridge it needs none.
 _SCRIPT = """
 pid=$(systemctl show --property=MainPID --value docker.service 2>/dev/null || echo 0)
 [ "${pid:-0}" != 0 ] || exit 0
 [ -e /sys/class/net/docker0 ] || [ -e /sys/class/net/docker_gwbridge ] || exit 0
 command -v iptables >/dev/null || exit 0
-! grep -Eqs '"(iptables" *: *false|firewall-backend" *: *"nftables)' /etc/docker/daemon.json || exit 0
-! tr '\\0' ' ' <"/proc/$pid/cmdline" | grep -Eq -- '--(iptables=false|firewall-backend[= ]nftables)' || exit 0
+! grep -Eqs '"iptables" *: *false' /etc/docker/daemon.json || exit 0
+! tr '\\0' ' ' <"/proc/$pid/cmdline" | grep -q -- --iptables=false || exit 0
 for chain in 'filter FORWARD' 'nat PREROUTING'; do
   rules=$(iptables --wait 10 --table "${chain% *}" --list-rules "${chain#* }") || exit 0
   case "$rules" in *'-j DOCKER'*) ;; *) echo "$chain" ;; esac
@@ -34,7 +37,7 @@ def find_lost_rules(ssh: Ssh, *, kept: bool = False) -> Shortfall | None:
     :param kept: Metalswarm never restarts this engine.
     """
     chains = ssh.script(_SCRIPT).stdout.splitlines()
-    if not chains:
+    if not (chains and _uses_iptables(ssh)):
         return None
     host = ssh.access.host
     return Shortfall(
@@ -42,6 +45,18 @@ def find_lost_rules(ssh: Ssh, *, kept: bool = False) -> Shortfall | None:
         restart_docker(host) if kept else refresh_docker(host),
         tolerated=True,
     )
+
+
+def _uses_iptables(ssh: Ssh) -> bool:
+    """Ask the engine, because no setting shows its default. Without an answer, missing rules prove nothing."""
+    try:
+        with DockerApi(ssh) as api:
+            info = api.info()
+    except PASSING_ERRORS:
+        return False
+    if driver := (info.get("FirewallBackend") or {}).get("Driver"):
+        return driver in ("iptables", "iptables+firewalld")
+    return int(info["ServerVersion"].partition(".")[0]) < _FIRST_WITH_CHOICE
 
 
 # Prints a line if an engine with a bridge runs without the forwarding that it switches on at its start.

@@ -88,7 +88,10 @@ def find_move(seen: NodeAddresses, spec: NodeSpec) -> str:
     """Return how the node's addresses differ from the settings, or an empty string.
 
     A kept engine may advertise any address of its host. So may a host whose address in the inventory is a name.
+    A difference makes the node leave its swarm, so addresses that cannot be read are no difference.
     """
+    if not (seen.present and _is_address(seen.advertised)):
+        return ""
     wanted = spec.swarm.interface or spec.access.address
     if spec.swarm.interface and not spec.keep:
         allowed = {address for address, name in seen.present.items() if name == wanted}
@@ -98,7 +101,7 @@ def find_move(seen: NodeAddresses, spec: NodeSpec) -> str:
         allowed = {str(ipaddress.ip_address(wanted))}
     if seen.advertised not in allowed:
         return f"advertises {seen.advertised}, wanted {wanted}"
-    if seen.data_path and seen.data_path not in {*seen.present, seen.advertised}:
+    if _is_address(seen.data_path) and seen.data_path not in {*seen.present, seen.advertised}:
         return f"expects overlay traffic at {seen.data_path}, which the host no longer has"
     return ""
 

@@ -68,7 +68,8 @@ def _local(world: World, host: Host, method: str, path: str, params: dict[str, A
             return {"State": {"Status": "running", "Health": {"Status": "healthy" if is_healthy else "starting"}}}
         case "GET", "networks", _:
             listed = [_endpoint(one) for one in host.containers.values() if one.is_listed]
-            return {"Driver": "overlay", "Services": {"all": {"Tasks": listed}}}
+            attached = {id_: _endpoint(one) for id_, one in host.containers.items()}
+            return {"Driver": "overlay", "Containers": attached, "Services": {"all": {"Tasks": listed}}}
         case "POST", "containers", id_, "stop":
             if id_ in host.containers:
                 world.stop(host, host.containers[id_])

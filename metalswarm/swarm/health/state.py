@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
 from enum import StrEnum
 from typing import Any
@@ -53,9 +54,14 @@ def checked_endpoints(container: _Entry) -> dict[str, str]:
 
 
 def lacks_endpoint(network: _Entry, endpoint: str) -> bool:
-    """Return True if an overlay network, as its verbose inspection shows it, sends no traffic to an endpoint."""
-    tasks = (task for service in (network.get("Services") or {}).values() for task in service.get("Tasks") or ())
-    return network.get("Driver") == "overlay" and not any(task["EndpointID"] == endpoint for task in tasks)
+    """Return True if an overlay network, as its verbose inspection shows it, sends no traffic to an endpoint.
+
+    The answer leads to a restart, so it must not depend on the layout of `Services`: only the list of attached
+    containers may name the endpoint, and it must do so.
+    """
+    attached = json.dumps(network.get("Containers"))
+    others = json.dumps({key: value for key, value in network.items() if key != "Containers"})
+    return network.get("Driver") == "overlay" and endpoint in attached and endpoint not in others
 
 
 def restart_obstacle(service: _Entry) -> str:

@@ -56,6 +56,19 @@ def test_a_node_is_compared_with_its_host_and_the_settings(
 
 
 @pytest.mark.parametrize(
+    "seen",
+    [
+        NodeAddresses("10.0.0.4", "eth1", PRESENT),
+        NodeAddresses("10.0.0.4", "10.5.0.4:4789", PRESENT),
+        NodeAddresses("10.0.0.4:2377", "", PRESENT),
+        NodeAddresses("10.0.0.4", "10.5.0.4", {}),
+    ],
+)
+def test_addresses_in_an_unknown_form_make_no_node_leave(seen: NodeAddresses) -> None:
+    assert find_move(seen, spec()) == ""
+
+
+@pytest.mark.parametrize(
     ("stored", "difference"),
     [
         (json.dumps({"AdvertiseAddr": "10.0.0.4:2377", "DataPathAddr": "10.5.0.3"}), "expects overlay traffic at"),
