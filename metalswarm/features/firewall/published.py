@@ -96,8 +96,8 @@ def _reach(port: Published, firewalls: Mapping[str, FirewallSpec], size: int) ->
         f"to {clients} on {'all hosts' if len(hosts) == size else name_hosts(hosts)}"
         for clients, hosts in sorted(by_clients.items())
     )
-    # Swarm's ingress network has no IPv6.
-    return f"({'IPv4' if port.is_ingress else 'IPv4 and IPv6'}) {'; '.join(parts)}"
+    # From Docker 29.8, its proxy serves ingress ports on IPv6. A preview does not know the hosts' versions.
+    return f"({'IPv4, possibly IPv6' if port.is_ingress else 'IPv4 and IPv6'}) {'; '.join(parts)}"
 
 
 def _clients(firewall: FirewallSpec | None, port: str) -> str:

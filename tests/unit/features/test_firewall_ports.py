@@ -65,12 +65,17 @@ def test_rules_that_hit_their_ports_and_ports_that_are_open_on_purpose_pass(tmp_
 
 @pytest.mark.parametrize(
     ("db", "rules", "said"),
-    [(publishing(15432), [ADMINS], "15432/tcp (IPv4) to everyone on all hosts"),
-     (publishing(5432), [ADMINS, {}], "5432/tcp (IPv4) to everyone on n2, n3; to members and admins on n1"),
-     (publishing(5432), [None, ADMINS], "5432/tcp (IPv4) to everyone on n1; to members and admins on n2, n3"),
-     (publishing(5432, mode="host"), [ADMINS, {}], "5432/tcp (IPv4 and IPv6) to members and admins on n1"),
-     (publishing(5432), [ADMINS | {"5000-6000": "members"}], "5432/tcp (IPv4) to members on all hosts"),
-     (publishing(5432, 5433, 9, protocol="udp"), [ADMINS], "9/udp, 5432-5433/udp (IPv4) to everyone on all hosts")],
+    [(publishing(15432), [ADMINS], "15432/tcp (IPv4, possibly IPv6) to everyone on all hosts"),
+     (publishing(5432), [ADMINS, {}],
+      "5432/tcp (IPv4, possibly IPv6) to everyone on n2, n3; to members and admins on n1"),
+     (publishing(5432), [None, ADMINS],
+      "5432/tcp (IPv4, possibly IPv6) to everyone on n1; to members and admins on n2, n3"),
+     (publishing(5432, mode="host"), [ADMINS, {}],
+      "5432/tcp (IPv4 and IPv6) to members and admins on n1"),
+     (publishing(5432), [ADMINS | {"5000-6000": "members"}],
+      "5432/tcp (IPv4, possibly IPv6) to members on all hosts"),
+     (publishing(5432, 5433, 9, protocol="udp"), [ADMINS],
+      "9/udp, 5432-5433/udp (IPv4, possibly IPv6) to everyone on all hosts")],
 )  # fmt: skip
 def test_the_preview_says_who_reaches_a_port_when_it_or_the_rules_change(tmp_path, db, rules, said):
     without, guarded = fleet(tmp_path, None), fleet(tmp_path, *rules)
