@@ -16,6 +16,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
 COVERS = ("lab/modern.py", "metalswarm/deployment/ingress.py", "metalswarm/swarm/network", "tools/go/dockerd")
 
 _REPAIR = "to open its published ports"
+_GET_OVER_IPV6 = r"""bash -c 'exec 3<>/dev/tcp/::1/80; printf "GET / HTTP/1.0\r\n\r\n" >&3; cat <&3'"""
 
 
 def test_releases_keep_their_ports_open(pulumi_bin: Path, tmp_path: Path) -> None:
@@ -33,6 +34,7 @@ def test_releases_keep_their_ports_open(pulumi_bin: Path, tmp_path: Path) -> Non
         assert_served(stack, 80)
 
         first = running_tasks(stack)
+        assert stack.ssh("n1", _GET_OVER_IPV6).split()[-1] in first
         services["web"] |= {"environment": {"RELEASE": "2"}, "deploy": {"update_config": {"order": "start-first"}}}
         write_site(stack, services)
         with no_failed_request(stack.address("n1"), 80, "/", every=1):

@@ -136,7 +136,7 @@ def _runs_on(node: str, tasks: Sequence[_Entry]) -> bool:
 
 def _sockets_of(task: _Entry, listeners: Collection[Listener]) -> set[str]:
     """Return the ports on which a task listens in the ingress network."""
-    container, addresses = container_of(task), ("0.0.0.0", "*", _ingress_address(task))
+    container, addresses = container_of(task), ("0.0.0.0", "*", _ingress_address(task))  # noqa: S104
     return {each.port for each in listeners if each.container == container and each.address in addresses}
 
 
