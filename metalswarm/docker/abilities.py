@@ -12,7 +12,6 @@ from metalswarm.docker.spec import EngineSpec
 from metalswarm.docker.store import chosen_store, hidden_images, store_in_use
 from metalswarm.errors import PlanRefused
 from metalswarm.host.script import HostScript
-from metalswarm.settings.checking.daemon import swarm_conflicts
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Run
 
@@ -66,10 +65,7 @@ def refuse_unknown_settings(ssh: Ssh, spec: EngineSpec) -> None:
     """Refuse a firewall backend with which the installed engine would not start."""
     if "firewall-backend" not in spec.daemon:
         return
-    needed = ["firewall-backend"]
-    if spec.authority and "firewall-backend" in swarm_conflicts({**spec.daemon, "features": {}}):
-        needed.append("swarm-nftables")
-    if unknown := _SCRIPT.ask(ssh, _Abilities, spec.data_root, *needed).unknown:
+    if unknown := _SCRIPT.ask(ssh, _Abilities, spec.data_root, "firewall-backend").unknown:
         version = ssh.run(["dockerd", "--version"]).stdout.partition(",")[0]
         raise PlanRefused(
             f"Docker Engine would not start, because {version} does not have {' and '.join(unknown)}",

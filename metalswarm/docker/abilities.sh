@@ -9,7 +9,6 @@ for driver in overlay2 fuse-overlayfs btrfs zfs; do
         break
     fi
 done
-# An engine accepts any name under `features`, so only its program shows which ones it knows.
 for setting; do
     program=$(command -v dockerd)
     grep -qF -- "$setting" "$program" || echo "unknown $setting"

@@ -115,7 +115,7 @@ def test_an_error_fails_the_removal(rack):
         ("n2", {"features": {"containerd-snapshotter": False}}, "leave the containerd image store"),
         ("n2", {"storage-driver": "overlay2"}, "leave the containerd image store"),
         ("n1", {"firewall-backend": "iptables"}, "26.* does not have firewall-backend"),
-        ("n2", {"firewall-backend": "nftables", "features": {"swarm-nftables": True}}, "not have swarm-nftables"),
+        ("n2", {"firewall-backend": "nftables"}, "firewall-backend"),
     ],
 )
 def test_what_cannot_work_is_refused_before_the_drain(rack, host, keys, words):

@@ -21,18 +21,16 @@ _STACK: Path = ("docker", "daemon")
 
 
 def swarm_conflicts(daemon: Mapping[str, Any]) -> dict[str, str]:
-    """Return the keys with which an engine refuses swarm mode, and what is allowed instead.
+    """Return the keys that a node of a swarm cannot have, and what is allowed instead.
 
+    Docker 29.10 accepts nftables in swarm mode, but `forwarding.sh` reads only iptables.
     Source: moby, daemon/config/config_linux.go: IsSwarmCompatible.
     """
     found = {}
     if daemon.get("live-restore"):
         found["live-restore"] = "false"
-    features = daemon.get("features")
-    known = isinstance(features, Mapping) and features.get("swarm-nftables")
-    filters = daemon.get("iptables", True) and not known
-    if daemon.get("firewall-backend") == "nftables" and filters:
-        found["firewall-backend"] = "iptables; nftables needs features: {swarm-nftables: true}, which Docker 29.5 lacks"
+    if daemon.get("firewall-backend") == "nftables" and daemon.get("iptables", True):
+        found["firewall-backend"] = "iptables, because Metalswarm cannot read Swarm's rules in nftables"
     return found
 
 
@@ -64,6 +62,6 @@ def _check_keys(path: Path, daemon: Mapping[str, Any], problems: Problems) -> No
         if key in daemon:
             problems.add((*path, key), "is set by Metalswarm", "other keys of daemon.json", edit=REMOVE)
     if not isinstance(daemon.get("features", {}), Mapping):
-        problems.add((*path, "features"), "is no map", "like {swarm-nftables: true}", value=daemon["features"])
+        problems.add((*path, "features"), "is no map", "like {containerd-snapshotter: true}", value=daemon["features"])
     for key, what, allowed in wrong_keys(daemon):
         problems.add((*path, key), what, allowed, value=daemon[key])

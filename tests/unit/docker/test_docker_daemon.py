@@ -59,9 +59,11 @@ def test_what_an_engine_refuses_in_swarm_mode_is_refused_in_a_swarm_only(daemon)
     assert key in daemon_json(daemon, host="n1", in_swarm=False)
 
 
-@pytest.mark.parametrize("more", [{"iptables": False}, {"features": {"swarm-nftables": True}}])
-def test_nftables_works_in_a_swarm_that_adds_no_rules_or_knows_them(more) -> None:
-    assert "nftables" in daemon_json({"firewall-backend": "nftables", **more}, host="n1", in_swarm=True)
+def test_nftables_works_only_in_a_swarm_that_adds_no_rules() -> None:
+    nftables = {"firewall-backend": "nftables"}
+    assert "nftables" in daemon_json({**nftables, "iptables": False}, host="n1", in_swarm=True)
+    with pytest.raises(PlanRefused, match="firewall-backend"):
+        daemon_json({**nftables, "features": {"swarm-nftables": True}}, host="n1", in_swarm=True)
 
 
 def test_settings_of_others_are_named_before_they_are_lost() -> None:
