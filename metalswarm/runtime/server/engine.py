@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import threading
 
 import grpc
@@ -20,6 +21,9 @@ class EngineLog:
 
     def __init__(self, address: str) -> None:
         self._address = address
+        # From Pulumi 3.283, the engine may require the token that it gives to its plugins.
+        token = os.environ.get("PULUMI_RPC_TOKEN")
+        self._metadata = (("authorization", f"Bearer {token}"),) if token else ()
         self._lock = threading.Lock()
         self._stub: engine_pb2_grpc.EngineStub | None = None
 
@@ -40,7 +44,7 @@ class EngineLog:
     ) -> bool:
         request = engine_pb2.LogRequest(severity=severity, urn=urn or "", message=message, ephemeral=ephemeral)
         try:
-            self._connected().Log(request, timeout=_TIMEOUT)
+            self._connected().Log(request, timeout=_TIMEOUT, metadata=self._metadata)
         except grpc.RpcError, ValueError:
             return False
         return True

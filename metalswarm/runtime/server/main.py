@@ -10,7 +10,7 @@ import json
 import os
 import runpy
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Executor, ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
@@ -33,7 +33,7 @@ from metalswarm.runtime.server.interceptor import RequestInterceptor
 from metalswarm.settings.codec import decode
 from metalswarm.settings.secrets.secrecy import Secrecy
 
-__all__ = ["main", "workers"]
+__all__ = ["main", "wide_server", "workers"]
 
 _WORKERS = 256
 
@@ -48,6 +48,19 @@ def workers(environment: str | None) -> int:
     if count < 1:
         raise ValueError(f"METALSWARM_WORKERS={environment}: must be a positive number, e.g. {_WORKERS}")
     return count
+
+
+def wide_server(count: int, interceptor: RequestInterceptor) -> Callable[..., Any]:
+    """Return a replacement for `grpc.server` with this many workers and one more interceptor."""
+    stock_server = grpc.server
+
+    def server(pool: Executor, *args: Any, interceptors: Sequence[Any] = (), **options: Any) -> Any:
+        pool.shutdown()
+        wide = ThreadPoolExecutor(count, thread_name_prefix="operation")
+        # Those of the SDK come first, because they reject a call without the run's token.
+        return stock_server(wide, *args, interceptors=(*interceptors, interceptor), **options)
+
+    return server
 
 
 def _summary(log: EngineLog, owner: str) -> dict[str, Any]:
@@ -110,16 +123,9 @@ def main() -> None:
     }
     interceptor = RequestInterceptor(log.debug, functions)
     ending = Ending(interceptor.wait_idle)
-    stock_server = grpc.server
-
-    def server(pool: Executor, *args: Any, interceptors: Sequence[Any] = (), **options: Any) -> Any:
-        pool.shutdown()
-        wide = ThreadPoolExecutor(count, thread_name_prefix="operation")
-        return stock_server(wide, *args, interceptors=(interceptor, *interceptors), **options)
-
     # The command line of httpx, whose imports take longer than those of its client.
     sys.modules["httpx._main"] = None  # type: ignore[assignment]
-    grpc.server = server
+    grpc.server = wide_server(count, interceptor)
     accept_former_names()
     process.session.serve_with(log.progress, log.warn)
     ending.on_signals()
