@@ -6,6 +6,7 @@ import json
 import os
 import re
 import shlex
+import shutil
 from collections.abc import Iterable, Mapping
 from importlib.metadata import distribution
 from importlib.resources import files
@@ -68,6 +69,10 @@ _VARIABLES = {
     "PULUMI_CONTINUE_ON_ERROR": "export PULUMI_CONTINUE_ON_ERROR=true",
     "PULUMI_OPTION_SKIP_PLUGIN_PRE_INSTALL": "export PULUMI_OPTION_SKIP_PLUGIN_PRE_INSTALL=true",
     "PULUMI_PARALLEL": "export PULUMI_PARALLEL=${PULUMI_PARALLEL:-128}",
+    # `pulumi install` creates the environment with this program, or with `python3` if the value is empty.
+    "PULUMI_PYTHON_CMD": (
+        'export PULUMI_PYTHON_CMD="${PULUMI_PYTHON_CMD:-$(command -v python3.15 >/dev/null && echo python3.15)}"'
+    ),
     "PULUMI_RUN_PROGRAM": "export PULUMI_RUN_PROGRAM=true",
     "PULUMI_SKIP_CHECKPOINTS": "export PULUMI_SKIP_CHECKPOINTS=${PULUMI_SKIP_CHECKPOINTS:-true}",
     "PULUMI_SKIP_UPDATE_CHECK": "export PULUMI_SKIP_UPDATE_CHECK=true",
@@ -215,7 +220,8 @@ def _environment(folder: Path, toolchain: str = "pip", venv: str = ".venv") -> t
         else:
             texts[path] = "".join(f"{line}\n" for line in lines.values())
     if "requirements.txt" in lists and not path_exists(folder / venv / "bin/metalswarm"):
-        create = "" if path_exists(folder / venv / "bin/pip") else f"python3 -m venv {shlex.quote(venv)} && "
+        python = "python3.15" if shutil.which("python3.15") else "python3"
+        create = "" if path_exists(folder / venv / "bin/pip") else f"{python} -m venv {shlex.quote(venv)} && "
         commands.append(f"{create}{shlex.quote(venv)}/bin/pip install -r requirements.txt")
     return texts, [*commands, LOAD_ENVRC]
 

@@ -79,6 +79,32 @@ def test_the_program_of_the_readme_has_a_preview_after_one_command(user: User) -
     assert "blue: n4, n5 join as worker" in user.types(". ./.envrc; pulumi preview")
 
 
+def test_a_colleague_with_an_older_python3_gets_a_working_environment(user: User) -> None:
+    user.types(SETUP)
+    (user.folder / ".venv").unlink()
+    (user.folder / "requirements.txt").write_text("")
+    (user.home / "bin" / "python3").write_text("#!/bin/sh\necho 'too old' >&2; exit 1\n")
+    (user.home / "bin" / "python3").chmod(0o755)
+    assert "too old" in user.types("pulumi install --no-plugins || exit 1", code=1)
+    assert user.types(". ./.envrc; pulumi install --no-plugins >&2; python --version").startswith("Python 3.15")
+    assert (user.folder / ".venv" / "bin" / "python").exists()
+
+
+def test_an_encrypted_login_is_used_and_never_replaced(user: User, pulumi_bin: Path) -> None:
+    credentials = user.home / ".pulumi" / "credentials.json"
+    credentials.parent.mkdir()
+    envelope = json.dumps({"$pulumiSecureStore": 1, "backend": "x", "algo": "x", "nonce": "x", "data": "x"})
+    credentials.write_text(envelope)
+    assert "cannot be decrypted" in user.types(SETUP, code=2)
+    assert credentials.read_text() == envelope
+
+    # No key store runs here, so this Pulumi finds the decrypted login in another directory.
+    (user.home / "bin" / "pulumi").write_text(f'#!/bin/sh\nPULUMI_HOME=~/decrypted exec {pulumi_bin} "$@"\n')
+    user.types("mkdir ~/team; pulumi login file://$HOME/team")
+    assert f"the state: {user.home}/team" in user.types(SETUP)
+    assert not (user.home / "metalswarm-state").exists()
+
+
 def test_seed_and_passphrase_are_made_once_and_never_replaced(user: User) -> None:
     init, state = f"{SETUP} n1=root@127.0.9.1 --cluster blue", user.home / "metalswarm-state"
     (user.folder / ".gitignore").write_text("notes\n")

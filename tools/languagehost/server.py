@@ -127,7 +127,8 @@ class LanguageHost(language_pb2_grpc.LanguageRuntimeServicer):
         environment = folder / dict(request.info.options).get("virtualenv", ".venv")
         python = environment / "bin" / "python"
         install = [str(python), "-m", "pip", "install", "--requirement", "requirements.txt"]
-        make = [] if python.exists() else [[sys.executable, "-m", "venv", str(environment)]]
+        interpreter = os.environ.get("PULUMI_PYTHON_CMD") or "python3"  # as the real host chooses it
+        make = [] if python.exists() else [[interpreter, "-m", "venv", str(environment)]]
         complete = False
         try:
             for command in [*make, install]:

@@ -24,6 +24,7 @@ from metalswarm.settings.reading.yaml_files import read_yaml
 __all__ = ["ensure_stack", "find_stack"]
 
 _VALUE, _FILE = "PULUMI_CONFIG_PASSPHRASE", "PULUMI_CONFIG_PASSPHRASE_FILE"
+_PLAIN_CREDENTIALS = {"current", "accessTokens", "accounts"}
 # Colleagues and CI share .envrc, and may have the passphrase elsewhere.
 _EXPORT = (
     f'if [ -z "${{{_VALUE}+set}}${{{_FILE}:-}}" ] && [ -f {PASSPHRASE_FILE} ]; then\n'
@@ -125,7 +126,7 @@ def _check_envrc(folder: Path) -> None:
 def _backend(folder: Path) -> str:
     """Return the address of the user's backend, without credentials and options; empty without one.
 
-    `pulumi whoami` fails both without a backend and with an unreachable one.
+    `pulumi whoami` is no test for a login: without one, it may create an account in Pulumi Cloud.
     """
     # Pulumi prefers the home directory of the account to HOME.
     try:
@@ -136,10 +137,20 @@ def _backend(folder: Path) -> str:
     url = str(
         os.environ.get("PULUMI_BACKEND_URL")
         or (_read(folder / "Pulumi.yaml").get("backend") or {}).get("url")
-        or _read(Path(home, "credentials.json")).get("current")
+        or _logged_in(folder, _read(Path(home, "credentials.json")))
         or ("https://api.pulumi.com" if os.environ.get("PULUMI_ACCESS_TOKEN") else "")
     )
     return re.sub(r"(?<=://)[^/]*@|\?.*", "", url)
+
+
+def _logged_in(folder: Path, credentials: dict[str, Any]) -> str:
+    """Return the backend of the user's last login. Only Pulumi can read credentials in another form, such as encrypted.
+
+    :raises SettingsError: Pulumi cannot read them either, or their backend does not answer.
+    """
+    if credentials.keys() <= _PLAIN_CREDENTIALS:
+        return str(credentials.get("current") or "")
+    return str(json.loads(ask_pulumi(folder, "whoami", "--json"))["url"])
 
 
 def _ensure_passphrase(stack_file: Path, *, is_used: bool) -> str:

@@ -6,6 +6,7 @@ import json
 import os
 import re
 import subprocess
+import sys
 from importlib.metadata import Distribution
 from pathlib import Path
 
@@ -230,14 +231,22 @@ def make_project(folder: Path, monkeypatch: pytest.MonkeyPatch) -> str:
     return done.output
 
 
+NEW_ENVIRONMENT = "python3.15 -m venv .venv && .venv/bin/pip install -r requirements.txt"
+
+
+@pytest.fixture
+def named_python(tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch) -> None:
+    programs = tmp_path_factory.mktemp("programs")
+    (programs / "python3.15").symlink_to(sys.executable)
+    monkeypatch.setenv("PATH", str(programs), prepend=":")
+
+
+@pytest.mark.usefixtures("named_python")
 def test_an_empty_folder_becomes_a_project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     folder = tmp_path / "our servers"
     folder.mkdir()
     said = make_project(folder, monkeypatch)
-    assert (
-        "Next:\n  python3 -m venv .venv && .venv/bin/pip install -r requirements.txt\n  . ./.envrc\n  pulumi stack init"
-        in said
-    )
+    assert f"Next:\n  {NEW_ENVIRONMENT}\n  . ./.envrc\n  pulumi stack init" in said
     assert set((folder / ".envrc").read_text().splitlines()) <= set((CHECKOUT / ".envrc").read_text().splitlines())
     project = yaml.safe_load((folder / "Pulumi.yaml").read_text())
     assert project["name"] == "our-servers"
@@ -246,7 +255,7 @@ def test_an_empty_folder_becomes_a_project(tmp_path: Path, monkeypatch: pytest.M
     (server,) = project["plugins"]["providers"]
     launcher = folder / server["path"] / "pulumi-resource-pulumi-python"
     failed = subprocess.run([launcher], cwd=folder, capture_output=True, text=True, check=False)
-    assert "python3 -m venv .venv && .venv/bin/pip install -r requirements.txt" in failed.stderr
+    assert NEW_ENVIRONMENT in failed.stderr
     python = folder / ".venv" / "bin" / "python"
     python.parent.mkdir(parents=True)
     python.write_text('#!/bin/sh\necho "$*"\n')
@@ -462,11 +471,12 @@ def test_a_project_of_pulumi_new_is_told_its_edit_and_keeps_its_environment(tmp_
     assert '"$PWD/venv/bin:' in Path(".envrc").read_text()
 
 
+@pytest.mark.usefixtures("named_python")
 def test_a_second_setup_finishes_the_environment(project):
     (project / ".venv").mkdir()
     texts, commands = complete_project(project, repair=True)
     assert {file.name for file in texts} == {".envrc", ".gitignore", "requirements.txt"}
-    assert "python3 -m venv .venv && .venv/bin/pip install -r requirements.txt" in commands
+    assert NEW_ENVIRONMENT in commands
 
 
 def test_setup_chooses_the_key_that_the_hosts_accept(sshd, tmp_path, monkeypatch):
