@@ -219,7 +219,7 @@ class _Inquiry:
         containers = {
             host: [container_of(task) for task in tasks if task["NodeID"] == node] for host, node in self.nodes.items()
         }
-        hosts = sorted(host for host in self.nodes if host in asked or containers[host])
+        hosts = sorted(host for host in self.nodes.keys() - self.survey.unread if host in asked or containers[host])
         read = self._on_hosts(lambda ssh, host: read_forwarding(ssh, containers[host]), hosts)
         self.survey.without_ipvs = sorted({*self.survey.without_ipvs, *(h for h in read if not read[h].has_ipvs)})
         return read
