@@ -56,7 +56,8 @@ def _uses_iptables(ssh: Ssh) -> bool:
         return False
     if driver := (info.get("FirewallBackend") or {}).get("Driver"):
         return driver in ("iptables", "iptables+firewalld")
-    return int(info["ServerVersion"].partition(".")[0]) < _FIRST_WITH_CHOICE
+    major = str(info["ServerVersion"]).partition(".")[0]
+    return major.isdigit() and int(major) < _FIRST_WITH_CHOICE
 
 
 # Prints a line if an engine with a bridge runs without the forwarding that it switches on at its start.
