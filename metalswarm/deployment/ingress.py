@@ -225,7 +225,7 @@ class _Inquiry:
         return read
 
     def _doubt_changed(self, services: Sequence[Entry], tasks: Sequence[Entry]) -> None:
-        """A task that has ended or started during the round may be the cause of its service's gaps."""
+        """Treat the gaps of a service as unexplained if one of its tasks has ended or started during the round."""
         before, now = ({(task["ServiceID"], id_of(task)) for task in some} for some in (tasks, self._tasks(services)))
         changed = {service for service, _ in before ^ now}
         for name in self.survey.gaps.keys() & {name_of(entry) for entry in services if id_of(entry) in changed}:

@@ -7,7 +7,7 @@ the port, and the state of a port that gives no answer, because it is UDP or bec
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Self
 
 from metalswarm.cluster.preview import names_in_short
@@ -86,26 +86,43 @@ def find_gaps(
     :param node: ID of the host's node.
     :param answers: of all ports that were tried on this node.
     """
-    backends = seen.backends
-    if any(answer is Answer.ACCEPTED and not (backends or {}).get(port) for port, answer in answers.items()):
-        backends = None  # an open port that the rules do not show: they mean something else
-    for port in dict.fromkeys([*service.ports, *(backends or ())]) if service.tasks else ():
-        behind = (backends or {}).get(port, frozenset())
+    if _contradicts(seen, answers):
+        seen = replace(seen, backends=None)
+    for port in dict.fromkeys([*service.ports, *(seen.backends or ())]) if service.tasks else ():
+        behind = (seen.backends or {}).get(port, frozenset())
         reached = [task for task in service.tasks if _ingress_address(task) in behind]
-        missed = [task for task in service.tasks if task not in reached]
-        answer, is_forwarded = answers.get(port), bool(behind) and port in seen.entering
-        if port not in service.ports:
-            if reached and is_forwarded:
-                yield Gap(host, port, "{ports} no longer published, but still open", _runs_on(node, reached))
-        elif answer is Answer.TAKEN and not is_forwarded:
-            yield Gap(host, port, _UNEXPLAINED[answer], is_local=False, is_explained=False)
-        elif backends is not None and missed:
-            some = f"{{ports}} forwarded to only {len(reached)} of {len(service.tasks)} tasks"
-            yield Gap(host, port, some if reached or answer is Answer.ACCEPTED else _CLOSED, _runs_on(node, missed))
-        elif answer is Answer.REFUSED and not is_forwarded:
-            yield Gap(host, port, _CLOSED, _runs_on(node, service.tasks))
-        elif not _seems_open(port, answer, is_forwarded=is_forwarded):
-            yield Gap(host, port, _UNEXPLAINED[answer], is_local=False, is_explained=False)
+        if port in service.ports:
+            what, wrong = _judge(port, answers.get(port), seen, service.tasks, reached)
+        elif reached and _is_forwarded(port, seen):
+            what, wrong = "{ports} no longer published, but still open", reached
+        else:
+            continue
+        if what:
+            yield Gap(host, port, what, any(task.get("NodeID") == node for task in wrong), is_explained=bool(wrong))
+
+
+def _contradicts(seen: Forwarding, answers: Mapping[str, Answer]) -> bool:
+    """Return True if a port is open that the rules do not show. They then mean something else than they seem to."""
+    return any(answer is Answer.ACCEPTED and not (seen.backends or {}).get(port) for port, answer in answers.items())
+
+
+def _judge(
+    port: str, answer: Answer | None, seen: Forwarding, tasks: Sequence[_Entry], reached: Sequence[_Entry]
+) -> tuple[str, Sequence[_Entry]]:
+    """Return the fault of a published port, if any, and the tasks to which Docker certainly does not forward it.
+
+    :param reached: those of the tasks that the rules show behind the port.
+    """
+    is_forwarded = _is_forwarded(port, seen)
+    if answer is Answer.TAKEN and not is_forwarded:
+        return _UNEXPLAINED[answer], ()
+    if seen.backends is not None and len(reached) < len(tasks):
+        some = f"{{ports}} forwarded to only {len(reached)} of {len(tasks)} tasks"
+        what = some if reached or answer is Answer.ACCEPTED else _CLOSED
+        return what, [task for task in tasks if task not in reached]
+    if answer is Answer.REFUSED and not is_forwarded:
+        return _CLOSED, tasks
+    return "" if _seems_open(port, answer, is_forwarded=is_forwarded) else _UNEXPLAINED[answer], ()
 
 
 def describe_gaps(gaps: Collection[Gap]) -> str:
@@ -128,10 +145,6 @@ def _seems_open(port: str, answer: Answer | None, *, is_forwarded: bool) -> bool
 
 def _is_forwarded(port: str, seen: Forwarding) -> bool:
     return port in seen.entering and bool((seen.backends or {}).get(port))
-
-
-def _runs_on(node: str, tasks: Sequence[_Entry]) -> bool:
-    return any(task.get("NodeID") == node for task in tasks)
 
 
 def _sockets_of(task: _Entry, listeners: Collection[Listener]) -> set[str]:

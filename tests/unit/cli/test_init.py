@@ -320,9 +320,10 @@ def test_a_project_with_its_own_toolchain_gets_no_second_environment(tmp_path: P
         (["infra/uv.lock"], {}, ["toolchain: uv"], "uv"),
         (["uv.lock", "infra/poetry.lock"], {}, ["toolchain: uv", "virtualenv: ../.venv"], "uv"),
         (["uv.lock"], {"virtualenv": "venv"}, ["toolchain: uv"], "uv"),
-        (["poetry.lock"], {"toolchain": "pip"}, [], "python3"),
+        (["poetry.lock"], {"toolchain": "pip"}, [], "python3.15"),
     ],
 )
+@pytest.mark.usefixtures("named_python")
 def test_a_project_gets_metalswarm_with_the_tool_that_pulumi_detects(
     tmp_path: Path, locks: list[str], options: dict[str, str], edits: list[str], tool: str
 ) -> None:
