@@ -14,7 +14,7 @@ from tests.lab.labs import small_lab
 from tests.lab.stack import LabStack
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("metalswarm/deployment", "metalswarm/swarm/network/forwarding.py")
+COVERS = ("metalswarm/deployment", "metalswarm/swarm/network")
 
 NEWS, PATH = "news/compose.yaml", "/healthcheck"
 DOMAIN = 'labels: {metalswarm.domain: "news.test:8080"}'

@@ -21,8 +21,7 @@ COVERS = (
     "lab/own_kernel.py",
     "lab/machine/user_mode.py",
     "metalswarm/deployment",
-    "metalswarm/swarm/network/forwarding.py",
-    "metalswarm/swarm/network/forwarding.sh",
+    "metalswarm/swarm/network",
 )
 HOSTS = ("n1", "n2", "n3")
 
