@@ -59,9 +59,9 @@ def lacks_endpoint(network: _Entry, endpoint: str) -> bool:
     The answer leads to a restart, so it must not depend on the layout of `Services`: only the list of attached
     containers may name the endpoint, and it must do so.
     """
-    attached = json.dumps(network.get("Containers"))
+    quoted, attached = json.dumps(endpoint), json.dumps(network.get("Containers"))
     others = json.dumps({key: value for key, value in network.items() if key != "Containers"})
-    return network.get("Driver") == "overlay" and endpoint in attached and endpoint not in others
+    return network.get("Driver") == "overlay" and quoted in attached and quoted not in others
 
 
 def restart_obstacle(service: _Entry) -> str:
