@@ -6,12 +6,14 @@ import pytest
 from pulumi.runtime import mocks, settings
 from pulumi.runtime.proto import provider_pb2, resource_pb2_grpc
 
+from metalswarm.runtime.command.selected import RUN
 from metalswarm.runtime.program.provider_start import program_lock, start_provider
 from metalswarm.runtime.server import LOAD
 
 
 @pytest.fixture
-def configured():
+def configured(monkeypatch):
+    monkeypatch.setattr(RUN, "stack", RUN.stack)
     before = settings.SETTINGS.monitor, settings.SETTINGS.dry_run
     yield settings.SETTINGS
     settings.SETTINGS.monitor, settings.SETTINGS.dry_run = before
