@@ -10,7 +10,7 @@ show() { cat "$@" 2>/dev/null || true; }
 save() { cat >"$1.new"; sync "$1.new"; mv "$1.new" "$1"; }
 members() { show $home/list | sed -n 's/^member //p'; }
 # A request to the socket would start a stopped engine.
-engine() { systemctl -q is-active docker.service && timeout 10 docker -H unix:///var/run/docker.sock "$@" </dev/null; }
+engine() { systemctl -q is-active docker.service && timeout 25 docker -H unix:///var/run/docker.sock "$@" </dev/null; }
 live() { for program in $(programs); do "$program-save" "$@" -t mangle 2>/dev/null | grep -e '-A .*METALSWARM-' || true; done; }
 is_loaded() { [ -e $run/loaded ] && [ "$(live)" = "$(cat $run/loaded)" ]; }
 # The rules are as loaded, and have dropped nothing that `tick` looks at. It runs often, so it starts few programs.

@@ -50,6 +50,7 @@ def create(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., str
     )
     monkeypatch.setattr(context_module, "_endpoint", lambda *given: ("tcp://10.0.0.1:2475", True))
     monkeypatch.setattr(context_module, "_accepts", lambda *given: True)
+    monkeypatch.setattr(context_module, "_times_out", lambda *given: False)
 
     def create(stack: str, *options: str) -> str:
         return (
