@@ -329,11 +329,13 @@ def find_peer(ctx: Context, host: HostSpec) -> Ssh | None:
         return None
     members = list(ctx.fleet.members(host.cluster))
     place = members.index(host)
-    return _first_answering(ctx, [*members[place + 1 :], *members[:place]])
+    return _first_answering(ctx, host.name, [*members[place + 1 :], *members[:place]])
 
 
-def _first_answering(ctx: Context, hosts: Sequence[HostSpec]) -> Ssh | None:
-    peers = [peer for peer in hosts if was_ready(ctx, peer)]
+def _first_answering(ctx: Context, server: str, hosts: Sequence[HostSpec]) -> Ssh | None:
+    """Connect to a client of a server. A member's ports are closed to a host until the update that adds it."""
+    joined = ctx.saved_members()
+    peers = [peer for peer in hosts if was_ready(ctx, peer) and (peer.name in joined or server not in joined)]
     for peer in peers[:_PEERS]:
         try:
             return connect(ctx, peer.name, _PEER_SECONDS)
@@ -381,7 +383,8 @@ def _check_features(ctx: Context, ssh: Ssh) -> tuple[Shortfall, ...]:
     """Features use the address in the inventory, whatever `swarm.interface` is. VRRP cannot be probed."""
     faults = []
     for need in feature_ports(ctx.fleet, ssh.access.host):
-        if need.port != VRRP and (client := _first_answering(ctx, [ctx.fleet.hosts[name] for name in need.clients])):
+        hosts = [ctx.fleet.hosts[name] for name in need.clients]
+        if need.port != VRRP and (client := _first_answering(ctx, ssh.access.host, hosts)):
             outside = ctx.fleet.hosts[client.access.host].cluster != ctx.fleet.hosts[ssh.access.host].cluster
             clients = partial(client_addresses, ctx.fleet, need)
             faults.append(blocked_by_peer(client, ssh, [need.port], clients, outside=outside))

@@ -19,6 +19,7 @@ from metalswarm.features.closed_ports.host import Host
 from metalswarm.features.closed_ports.plan import FEATURE, compare_list
 from metalswarm.features.closed_ports.spec import bmc_entries
 from metalswarm.features.contract import FeatureChange, Member, MemberChange
+from metalswarm.host import firewall
 from metalswarm.settings.load import load_fleet
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import Fleet
@@ -80,6 +81,13 @@ def test_a_join_reaches_the_members_and_a_host_that_a_failed_update_has_left(mon
     update = Update(monkeypatch, fleet_of([1, 2, 3]), [1], ready=["n2"])
     Host.before_join(update.ctx, update.change("n3"))
     assert update.lists == dict.fromkeys(("n1", "n2"), entries(1, 2, 3))
+
+
+def test_a_host_that_has_yet_to_join_does_not_test_the_ports_of_a_member(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(firewall, "was_ready", lambda *_: True)
+    monkeypatch.setattr(firewall, "connect", lambda ctx, host, seconds: host)
+    ctx = Update(monkeypatch, fleet_of([1, 2, 3]), [1, 2]).ctx
+    assert [str(firewall.find_peer(ctx, ctx.fleet.hosts[name])) for name in ("n2", "n3")] == ["n1", "n1"]
 
 
 def test_another_edit_of_one_host_contacts_no_other(monkeypatch: pytest.MonkeyPatch) -> None:
