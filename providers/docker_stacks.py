@@ -16,6 +16,7 @@ from metalswarm.actions import Line
 from metalswarm.cluster.diff import plain
 from metalswarm.compose.builds.withholding import lost_build_files
 from metalswarm.compose.consul import untrusted_rotations
+from metalswarm.compose.previews.first_start import ignored_passwords
 from metalswarm.compose.previews.handovers import describe_handovers
 from metalswarm.compose.previews.unasked import lost_dotenvs, unasked_changes
 from metalswarm.deployment.record import Record, plans_in, services_in, stack_of, with_consul_in
@@ -31,7 +32,7 @@ __all__ = ["DockerStacks"]
 
 
 class DockerStacksProvider(HostResource):
-    quiet = ("plan", "notes")
+    quiet = ("plan", "notes", "new_passwords")
     may_be_begun = True
     starts_with_host = True
 
@@ -55,7 +56,8 @@ class DockerStacksProvider(HostResource):
             *lost_build_files(last, now),
             *untrusted_rotations(str(news["cluster"]), last, now),
         )
-        return [CheckFailure("", refusal) for refusal in refusals]
+        passwords = ignored_passwords(str(news["cluster"]), last, now, plain(news).get("new_passwords", ()))
+        return [CheckFailure("", refusal) for refusal in (*refusals, *passwords)]
 
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
         from metalswarm.compose.syntax.names import HTTPS, PORTAINER
@@ -174,7 +176,7 @@ class DockerStacksProvider(HostResource):
 
 
 class DockerStacks(Resource, module="metalswarm", name="DockerStacks"):
-    """Inputs: `stacks` (a digest of the files of each), `plan` and `notes` for the preview.
+    """Inputs: `stacks` (a digest of the files of each), `plan`, `notes` and `new_passwords` for the preview.
 
     Outputs: `deployed` and `services`, digests of the services after the last update and at the last refresh;
     `unsettled`, volumes whose binding needs a repair; `leftovers`, services of earlier updates that are back; `marked`,

@@ -39,7 +39,7 @@ from metalswarm.cluster.fleet_plan import (
 )
 from metalswarm.cluster.quorum import Judgement
 from metalswarm.compat.plan import read_plan
-from metalswarm.compat.releases import RELEASE, newer_release_warning, this_release
+from metalswarm.compat.releases import RELEASE, downgrade_refusal, this_release
 from metalswarm.errors import PlanRefused
 from metalswarm.features.plan import FEATURES
 from metalswarm.features.ssh_keys.revoked import describe_skipped, with_revocations
@@ -69,9 +69,10 @@ class FleetPlanProvider(HostResource):
 
     def check(self, olds: dict[str, Any], news: dict[str, Any]) -> CheckResult:
         process.session.keep_secret(decode(Secrecy, plain(olds or {}).get("secrecy", {})))
-        if warning := newer_release_warning(plain(olds or {})):
-            process.say_once(RELEASE, warning)
         wanted = decode(Plan, plain(news))
+        # First, because this release may not understand the stored plan.
+        if refusal := downgrade_refusal(plain(olds or {}), wanted.fleet.limits.downgrade):
+            return CheckResult(news, [CheckFailure("", refusal)])
         last = read_plan(plain(olds or {}), wanted.fleet)
         compare_with_other_stacks(last.fleet, wanted.fleet)
         new, judgements = _judge(last, wanted)

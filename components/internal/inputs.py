@@ -20,6 +20,7 @@ from metalswarm.compose.syntax.names import secret_name
 from metalswarm.errors import SettingsError
 from metalswarm.features.backups.login import check_logins
 from metalswarm.features.timer_inputs import has_schedules, with_timers
+from metalswarm.runtime.command.cli_process import may_update
 from metalswarm.runtime.program.emptied import hosts_registered
 from metalswarm.settings.codec import encode
 from metalswarm.settings.secrets.credentials import Credentials, secret_names
@@ -134,6 +135,8 @@ class StackSecrets(dict[str, tuple[str, str]]):
         # A machine without the command leaves the check of the files to a manager.
         normalise = partial(normalise_here, outputs=outputs) if has_docker() else None
         prepared = prepare_stacks(fleet, cluster.id, Path.cwd(), values, normalise=normalise, outputs=outputs)
+        if may_update():
+            prepared.refuse_harms()
         found.stacks, found.plan = prepared.digests(seed), prepared.plan(seed)
         found.notes = prepared.notes
         found.has_schedules = any(map(has_schedules, prepared.sources))
@@ -150,6 +153,8 @@ def stacks_inputs(cluster: ClusterSpec, fleet: Fleet, secrets: Secrets) -> dict[
     assert isinstance(found, StackSecrets)
     # As text, because the engine would make floats of whole numbers.
     shown = {"plan": json.dumps(found.plan, sort_keys=True), "notes": list(found.notes)}
+    if fleet.limits.new_passwords:
+        shown["new_passwords"] = list(fleet.limits.new_passwords)
     # Services keep the login with which their hosts download images.
     logins = {"logins": found.logins} if found.logins else {}
     return {**cluster_inputs(cluster, fleet), "stacks": found.stacks, **logins, **shown}

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Annotated
@@ -67,8 +67,7 @@ def validate(
                 _echo(f"---\n# Docker stack {source.name} of cluster {cluster}\n{text}", nl=False)
     for claim in claims:
         _echo(claim, err=True)
-    for warning in _compare_stacks(checked):
-        _echo(f"warning: {warning}", err=True)
+    failed |= _compare_stacks(checked)
     clusters = [cluster for file in checked if file.fleet for cluster in file.fleet.clusters.values()]
     if any(cluster.stacks or cluster.workloads for cluster in clusters) and not has_docker():
         _echo(_NO_DOCKER)
@@ -80,8 +79,9 @@ def _echo(text: str, *, err: bool = False, nl: bool = True) -> None:
     typer.echo(masked(text), err=err, nl=nl)
 
 
-def _compare_stacks(checked: Sequence[Checked]) -> Iterator[str]:
-    """Yield warnings for what the stacks of each project share."""
+def _compare_stacks(checked: Sequence[Checked]) -> bool:
+    """Print what the stacks of each project share. Return True if any of it is refused."""
+    is_refused = False
     projects: dict[Path, dict[str, Fleet]] = {}
     for file in checked:
         if file.fleet:
@@ -90,7 +90,10 @@ def _compare_stacks(checked: Sequence[Checked]) -> Iterator[str]:
         if len(fleets) > 1:
             from metalswarm.project.shared_secrets import describe_sharing
 
-            yield from describe_sharing(root, fleets)
+            for shared in describe_sharing(root, fleets):
+                _echo(f"{'error' if shared.is_refused else 'warning'}: {shared.text}", err=True)
+                is_refused |= shared.is_refused
+    return is_refused
 
 
 def _stack_files(root: Path | None) -> list[Path]:
@@ -111,6 +114,8 @@ def _check_compose_files(fleet: Fleet, root: Path) -> tuple[SettingsError | None
         values = dict.fromkeys(cluster.secrets, UNREAD_SECRET)
         try:
             prepared[cluster.name] = prepare_stacks(fleet, name, root, values, normalise=normalise, outputs=outputs)
+            prepared[cluster.name].refuse_harms()
         except SettingsError as error:
             problems += error.problems
+            prepared.pop(cluster.name, None)
     return SettingsError(problems) if problems else None, prepared

@@ -1,4 +1,4 @@
-"""The release that wrote a state. An older one lacks the guards of the newer one, so it warns before it acts."""
+"""The release that wrote a state. An older one lacks the guards of the newer one, so it refuses an update."""
 
 from __future__ import annotations
 
@@ -24,23 +24,38 @@ def this_release() -> str:
         return ""
 
 
-def newer_release_warning(plan: Mapping[str, Any]) -> str:
-    """Return a warning if a newer release wrote these inputs of `FleetPlan`; otherwise an empty string."""
-    written = str(plan.get(RELEASE, ""))
-    if not _is_newer(written, this_release()):
-        return ""
-    return (
-        f"Metalswarm {written} made the last update, but this is the older {this_release()}, which may undo its "
-        "changes and lacks its guards\n  next: run `git pull` and `.venv/bin/pip install -r requirements.txt` in the "
-        "project, unless you are going back on purpose"
-    )
+def downgrade_refusal(plan: Mapping[str, Any], consent: str) -> str:
+    """Return why this release must not update a stack; otherwise an empty string.
+
+    :param plan: the stored inputs of `FleetPlan`.
+    :param consent: the value of `limits.downgrade`.
+    """
+    written, running = str(plan.get(RELEASE, "")), this_release()
+    if _is_newer(written, running) and consent != f"{written} to {running}":
+        edit = f"`limits.downgrade: {written} to {running}`"
+        return f"{_describe(written)}. If you are going back on purpose, set {edit} in the stack file instead"
+    if written != running and consent.partition(" to ")[0] == running != "":
+        return (
+            f"this update returns to Metalswarm {running}, so `limits.downgrade` would allow a second downgrade\n"
+            "  next: remove `limits.downgrade` from the stack file"
+        )
+    return ""
 
 
 def newer_state_warning(state: Mapping[str, Any]) -> str:
-    """Return the same for the output of `pulumi stack export`."""
+    """Return a warning for a destroy or a command if a newer release wrote this output of `pulumi stack export`."""
     resources = (state.get("deployment") or {}).get("resources") or ()
     plans = (resource.get("inputs") or {} for resource in resources if resource["type"].endswith(":FleetPlan"))
-    return newer_release_warning(next(plans, {}))
+    written = str(next(plans, {}).get(RELEASE, ""))
+    return _describe(written) if _is_newer(written, this_release()) else ""
+
+
+def _describe(written: str) -> str:
+    return (
+        f"Metalswarm {written} made the last update, but this is the older {this_release()}, which may undo its "
+        "changes and lacks its guards\n  next: run `git pull` and `.venv/bin/pip install -r requirements.txt` in the "
+        "project"
+    )
 
 
 def _is_newer(written: str, running: str) -> bool:

@@ -32,16 +32,23 @@ class CheckedStack:
 
     def refuse(self, path: Path, what: str, allowed: str, *, value: Any = ...) -> None:
         """Add a problem with file and line of the setting."""
+        self._add(self._problems, path, what, allowed, value)
+
+    def refuse_update(self, path: Path, what: str, allowed: str, *, value: Any = ...) -> None:
+        """Do the same for a setting that Docker accepts, so that a running stack may have it."""
+        self._add(self._problems.harms, path, what, allowed, value)
+
+    def _add(self, problems: Problems, path: Path, what: str, allowed: str, value: Any) -> None:
         if self.source.written:
             what, allowed = self.source.masked(what), self.source.masked(allowed)
             value = self.source.masked(str(value)) if self.source.holds_secret(str(value)) else value
         elif self.source.holds_secret(str(value)):
             value = ...
         if self.source.place:
-            self._problems.add(f"{self.source.place}.{spell(path)}", what, allowed, value=value)
+            problems.add(f"{self.source.place}.{spell(path)}", what, allowed, value=value)
             return
         file, line = self._locate(path)
-        self._problems.add(f"{line}{spell(path)}", what, allowed, value=value, file=file)
+        problems.add(f"{line}{spell(path)}", what, allowed, value=value, file=file)
 
     def place_of(self, path: Path) -> str:
         """Return the file and line of a setting, or its place in the stack file."""
@@ -88,6 +95,9 @@ class CheckedService:
 
     def refuse(self, path: Path, what: str, allowed: str, *, value: Any = ...) -> None:
         self.stack.refuse(("services", self.name, *path), what, allowed, value=value)
+
+    def refuse_update(self, path: Path, what: str, allowed: str, *, value: Any = ...) -> None:
+        self.stack.refuse_update(("services", self.name, *path), what, allowed, value=value)
 
     @property
     def deploy(self) -> Mapping[str, Any]:

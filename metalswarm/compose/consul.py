@@ -96,14 +96,10 @@ def check_access(cluster: str, stack: str, access: ConsulAccess, normal: Mapping
         problems.add(place, f"adds the secret {name}, which the files have too", "another name in the files")
 
 
-def without_access(stack: str, access: ConsulAccess | None, normal: Mapping[str, Any]) -> Iterator[str]:
-    """Yield a warning for each service that asks for the prefix of its keys, and does not get Consul."""
-    for name, service in (normal.get("services") or {}).items():
-        if (service.get("environment") or {}).get(PREFIX_VARIABLE, "") is None and not (access and access.covers(name)):
-            yield (
-                f"{stack}: warning: {name} needs Consul, because it has {PREFIX_VARIABLE} without a value. "
-                f"Add `consul: [{name}]` to the Docker stack"
-            )
+def lacks_access(service: str, settings: Mapping[str, Any], access: ConsulAccess | None) -> bool:
+    """Return True if a service asks for the prefix of its keys, and does not get Consul."""
+    asks = (settings.get("environment") or {}).get(PREFIX_VARIABLE, "") is None
+    return asks and not (access and access.covers(service))
 
 
 def with_consul(stack: str, access: ConsulAccess, normal: Mapping[str, Any]) -> dict[str, Any]:

@@ -9,7 +9,7 @@ from typing import Any
 
 from metalswarm.compose.checking.checks import check_stacks
 from metalswarm.compose.checking.conversion_checks import has_valid_cpus
-from metalswarm.compose.consul import CONSUL, check_access, with_consul, without_access
+from metalswarm.compose.consul import CONSUL, check_access, with_consul
 from metalswarm.compose.meaning import ReadAs
 from metalswarm.compose.output_cache import OutputCache
 from metalswarm.compose.previews.notes import find_notes
@@ -35,14 +35,24 @@ class Prepared:
     """Checked Docker stacks of a cluster.
 
     :ivar normal: result of `docker stack config` by stack; empty if it was not asked.
+    :ivar harms: settings that would do harm, each with its cure.
     :ivar notes: lines about what Swarm ignores. Each begins with the name of its stack.
     :ivar default_start_intervals: services whose `start_interval` is the default, by their names in Docker.
     """
 
     sources: tuple[Source, ...] = ()
+    harms: tuple[str, ...] = field(default=(), kw_only=True)
     normal: Mapping[str, Mapping[str, Any]] = field(default_factory=dict, repr=False)
     notes: tuple[str, ...] = ()
     default_start_intervals: frozenset[str] = frozenset()
+
+    def refuse_harms(self) -> None:
+        """Call this before an update. A refresh, a destroy and the commands work with such settings.
+
+        :raises SettingsError: a setting would do harm.
+        """
+        if self.harms:
+            raise SettingsError(self.harms)
 
     def digests(self, seed: bytes) -> dict[str, str]:
         """Return a text for each stack that differs if anything of the stack does. It is the same on every machine."""
@@ -93,12 +103,11 @@ def prepare_stacks(
     notes = []
     for source in sources:
         notes += [*source.notes, *(find_notes(source, normal[source.name]) if source.name in normal else ())]
-        notes += without_access(source.name, source.consul, normal.get(source.name) or {})
     normal |= {
         one.name: with_consul(one.name, one.consul, normal[one.name]) for one in sources if one.consul and normal
     }
     shown = tuple(_masked(note, sources) for note in (*notes, *unplaced))
-    return _with_defaults(Prepared(sources, normal, shown))
+    return _with_defaults(Prepared(sources, normal, shown, harms=tuple(problems.harms.lines)))
 
 
 def _with_defaults(prepared: Prepared) -> Prepared:

@@ -185,6 +185,7 @@ def _explain(steps: Steps, prepared: Prepared, stopped: Collection[str]) -> Meta
 
 def _read_previewed(ctx: Context, cluster: str, root: Path, digests: Mapping[str, str]) -> Prepared:
     prepared = read_stacks(ctx, cluster, root)
+    prepared.refuse_harms()
     if prepared.digests(ctx.credentials.seed()) != dict(digests):
         raise PlanRefused(
             f"the files of the Docker stacks of {cluster} have changed during this run",
@@ -280,7 +281,7 @@ def check_stacks(ctx: Context, clusters: Collection[str], root: Path) -> None:
         with ReachableManagers(ctx, cluster).open(None) as found:
             is_there = found is not None
         if is_there:
-            read_stacks(ctx, cluster, root)
+            read_stacks(ctx, cluster, root).refuse_harms()
 
 
 class _ReadStacks(dict[tuple[str, Path], Prepared]):

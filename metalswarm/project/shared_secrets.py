@@ -17,15 +17,13 @@ from metalswarm.commands.environments.sharing import (
     needs_keys,
     shared_repositories,
 )
+from metalswarm.commands.environments.stack_files import has_stored_seed, is_keeping_seed
 from metalswarm.commands.environments.states import Environment, read_environments
 from metalswarm.errors import SettingsError
 from metalswarm.parallel import in_parallel
-from metalswarm.paths import is_file
 from metalswarm.pki.seed_traces import SeedTraces, seed_mark
 from metalswarm.project.pulumi_cli import ask_pulumi
 from metalswarm.project.stack import Stack
-from metalswarm.settings.problems import Problems
-from metalswarm.settings.reading.yaml_files import read_yaml
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import Fleet
 
@@ -70,48 +68,57 @@ def seeds_in(config: Mapping[str, str], variables: Mapping[str, str]) -> tuple[b
     return ()
 
 
-def describe_sharing(folder: Path, fleets: Mapping[str, Fleet]) -> Iterator[str]:
-    """Yield a warning for each backup repository, seed and Portainer password of two stacks.
+@dataclass(frozen=True)
+class Sharing:
+    """A result of the comparison.
+
+    :ivar is_refused: False if a stack could not be compared, or shares on purpose.
+    """
+
+    text: str
+    is_refused: bool = True
+
+
+def describe_sharing(folder: Path, fleets: Mapping[str, Fleet]) -> Iterator[Sharing]:
+    """Describe each backup repository, seed and Portainer password of two stacks.
 
     :param fleets: settings of the stack files, by the stack's name.
     """
     for first, second in combinations((Environment(name, fleet=fleet) for name, fleet in fleets.items()), 2):
-        yield from shared_repositories(first, second)
-    if any(_has_stored_seed(folder / f"Pulumi.{name}.yaml") for name in fleets) or _has_seed_variable():
+        for text in shared_repositories(first, second):
+            yield Sharing(text, is_refused=not any(is_keeping_seed(folder, one.name) for one in (first, second)))
+    if any(has_stored_seed(folder, name) for name in fleets) or _has_seed_variable():
         yield from _shared_secrets(folder, fleets)
-
-
-def _has_stored_seed(file: Path) -> bool:
-    content = read_yaml(file, file.name, Problems()) if is_file(file) else None
-    return bool({"metalswarm:seed", "seed"} & set((content or {}).get("config") or ()))
 
 
 def _has_seed_variable() -> bool:
     return not Credentials.from_config({}).absent(["seed"])
 
 
-def _shared_secrets(folder: Path, fleets: Mapping[str, Fleet]) -> Iterator[str]:
+def _shared_secrets(folder: Path, fleets: Mapping[str, Fleet]) -> Iterator[Sharing]:
     """Ask Pulumi for the secrets and states. Also name the stacks that cannot be compared."""
     try:
         environments = read_environments(partial(ask_pulumi, folder))
     except SettingsError as error:
-        yield f"the seeds of the stacks were not compared: {error.problems[0]}\n  next: {error.next_step}"
+        text = f"the seeds of the stacks were not compared: {error.problems[0]}\n  next: {error.next_step}"
+        yield Sharing(text, is_refused=False)
         return
     with_file = [stack for stack in environments if stack.short_name in fleets and needs_keys(fleets[stack.short_name])]
     if not with_file or len(environments) < 2:
         return
     configs, locked = read_configs(folder, (stack.name for stack in with_file))
     unread = {stack.name: stack.unreadable for stack in environments if stack.unreadable} | locked
-    yield from (f"the seed of stack {name} was not compared with all others: {why}" for name, why in unread.items())
+    for name, why in unread.items():
+        yield Sharing(f"the seed of stack {name} was not compared with all others: {why}", is_refused=False)
     opened = {
         stack.name: _open(stack, fleets[stack.short_name], configs[stack.name])
         for stack in with_file
         if stack.name in configs
     }
     known = [opened[stack.name].environment if stack.name in opened else stack for stack in environments]
-    yield from dict.fromkeys(_shared_seeds(known, opened))
+    yield from map(Sharing, dict.fromkeys(_shared_seeds(known, opened)))
     for first, second in combinations(opened.values(), 2):
-        yield from _shared_passwords(first, second)
+        yield from map(Sharing, _shared_passwords(first, second))
 
 
 def _open(stack: Environment, fleet: Fleet, config: Mapping[str, str]) -> _Opened:

@@ -6,7 +6,7 @@ import difflib
 import json
 import re
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from functools import cache
+from functools import cache, cached_property
 from typing import Any
 
 from pydantic import TypeAdapter, ValidationError
@@ -78,6 +78,11 @@ class Problems:
         self.origin: Callable[[Path], str | None] = lambda path: None
         self.document: Mapping[str, Any] = {}
         self.place = "the stack file"
+
+    @cached_property
+    def harms(self) -> Problems:
+        """Valid settings that would do harm. They stop an update, but no refresh, destroy or other command."""
+        return Problems()
 
     def add(
         self,

@@ -93,7 +93,7 @@ def prod(built: Project, tmp_path: Path) -> Project:
 def test_a_copy_is_refused_until_it_has_its_own_seed(prod: Project) -> None:
     store(prod, "secret-db", "same in both")
     staging, world = copy_of(prod), (prod.folder / "world.json").read_text()
-    assert NEW_SEED in metalswarm(prod, "validate")
+    assert NEW_SEED in metalswarm(prod, "validate", code=1)
     refused = staging.up().expect(ok=False).output
     assert "metalswarm:seed of stack staging is also a seed of prod" in refused
     assert NEW_SEED in refused
@@ -110,7 +110,7 @@ def test_a_copy_is_refused_until_it_has_its_own_seed(prod: Project) -> None:
 
 
 @pytest.mark.full
-def test_a_stack_may_keep_a_seed_on_purpose_and_is_warned_without_that_consent(prod: Project) -> None:
+def test_a_stack_may_keep_a_seed_on_purpose_and_is_refused_without_that_consent(prod: Project) -> None:
     prod.config({"metalswarm:keep-seed": "prod"})
     staging = copy_of(prod, cluster="green")
     refused = staging.preview().expect(ok=False).output
@@ -121,22 +121,24 @@ def test_a_stack_may_keep_a_seed_on_purpose_and_is_warned_without_that_consent(p
     # Now they are like two stacks of an earlier release.
     for stack in (prod, staging):
         stack.run("config", "rm", "metalswarm:keep-seed", "--stack", stack.stack).expect()
-    for said in (warnings(prod.preview("--expect-no-changes")), metalswarm(prod, "validate")):
+    for said in (prod.up().expect(ok=False).output, metalswarm(prod, "validate", code=1)):
         assert "rotate the seed of prod" in said
         assert "rotate the seed of staging" in said
+    prod.run("refresh", "--yes", "--run-program", "--stack", "prod").expect()
     store(prod, "seed-2", "TkVX" * 10 + "TkU=")
     configure(prod, "n1", seed_number=2)
     prod.up().expect()
-    for said in (warnings(staging.preview()), metalswarm(prod, "validate")):
+    for said in (staging.preview().expect(ok=False).output, metalswarm(prod, "validate", code=1)):
         assert "rotate the seed of prod" not in said
         assert "rotate the seed of staging" in said
+    staging.run("destroy", "--yes", "--run-program", "--stack", "staging").expect()
 
 
 @pytest.mark.full
 def test_of_two_new_stacks_the_second_notices_also_without_a_cluster(tmp_path: Path, pulumi_bin: Path) -> None:
     prod = new_prod(tmp_path / "project", pulumi_bin)
     staging = copy_of(prod, cluster="")
-    assert NEW_SEED in metalswarm(prod, "validate")
+    assert NEW_SEED in metalswarm(prod, "validate", code=1)
     staging.up().expect()
     assert "of stack prod is also a seed of staging" in prod.preview().expect(ok=False).output
     assert "stored a new" in metalswarm(prod, "init", "--stack", "prod", "--new-seed")
@@ -210,22 +212,23 @@ def test_the_first_name_of_a_renamed_stack_is_not_free(prod: Project) -> None:
 
 
 @pytest.mark.full
-def test_the_preview_of_a_copy_names_a_shared_repository(prod: Project) -> None:
+def test_a_copy_with_a_shared_repository_is_refused(prod: Project) -> None:
     # Fake metal has no restic. The settings are stored before the first host is changed.
     configure(prod, "n1", url=URL)
     prod.up("--target", "**:FleetPlan::*", "--target", "**:pulumi-python::*").expect()
     staging = copy_of(prod, url=f"{URL}/")
     metalswarm(prod, "init", "--stack", "staging", "--new-seed")
-    for said in (warnings(staging.preview()), metalswarm(prod, "validate")):
+    for said in (staging.preview().expect(ok=False).output, metalswarm(prod, "validate", code=1)):
         assert f"can delete the backups of the other: {URL}" in said
 
 
 @pytest.mark.full
-def test_validate_names_a_copied_password_of_portainer(tmp_path: Path, pulumi_bin: Path) -> None:
+def test_validate_refuses_a_copied_password_of_portainer(tmp_path: Path, pulumi_bin: Path) -> None:
     prod = new_prod(tmp_path / "project", pulumi_bin)
     configure(prod, "n1", driver="portainer")
     store(prod, "secret-portainer", "the password of prod")
     staging = copy_of(prod, driver="portainer")
-    assert "stacks prod and staging have the same password for Portainer" in metalswarm(prod, "validate")
+    assert "stacks prod and staging have the same password for Portainer" in metalswarm(prod, "validate", code=1)
     store(staging, "secret-portainer", "the password of staging")
+    metalswarm(prod, "init", "--stack", "staging", "--new-seed")
     assert "same password" not in metalswarm(prod, "validate")

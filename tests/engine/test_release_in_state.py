@@ -1,4 +1,4 @@
-"""The state names the release of the last update. Another release alone changes nothing, and an older one warns."""
+"""The state names the release of the last update. Another release alone changes nothing, an older one is refused."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def plan_inputs(state):
     return next(resource["inputs"] for resource in state["resources"] if resource["type"].endswith(":FleetPlan"))
 
 
-def test_an_older_release_warns_and_changes_no_resource(stack, tmp_path):
+def test_an_older_release_may_refresh_and_needs_a_consent_to_update(stack, tmp_path):
     stack.up_with(document()).expect()
     state = stack.export()
     assert plan_inputs(state)["release"] == this_release()
@@ -26,8 +26,9 @@ def test_an_older_release_warns_and_changes_no_resource(stack, tmp_path):
     plan_inputs(state)["release"] = "99.0.0"
     (tmp_path / "state.json").write_text(json.dumps({"version": 3, "deployment": state}))
     stack.run("stack", "import", "--stack", stack.stack, "--file", str(tmp_path / "state.json")).expect()
-    assert "Metalswarm 99.0.0 made the last update" in stack.preview().expect().output
-    update = stack.up().expect()
-    assert "Metalswarm 99.0.0 made the last update" in update.output
-    assert update.changes.keys() == {"same"}
+    consent = f"99.0.0 to {this_release()}"
+    assert f"`limits.downgrade: {consent}`" in " ".join(stack.up().expect(ok=False).output.split())
+    stack.run("refresh", "--yes", "--run-program", "--stack", stack.stack).expect()
+    assert plan_inputs(stack.export())["release"] == "99.0.0"
+    stack.up_with(document() | {"limits": {"downgrade": consent}}).expect()
     assert plan_inputs(stack.export())["release"] == this_release()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from pathlib import Path
 from typing import Any
 
@@ -36,8 +37,8 @@ def write(stack: Project, content: dict[str, Any]) -> None:
     (stack.folder / "stacks/shop.yml").write_text(yaml.safe_dump(content))
 
 
-def want(stack: Project, *, cluster: bool = True, stacks: bool = True) -> None:
-    fleet = document()
+def want(stack: Project, *, cluster: bool = True, stacks: bool = True, **more: Any) -> None:
+    fleet = document() | more
     fleet["clusters"]["blue"] |= {"backup": {"automatic": False}}
     if stacks:
         shop = {"files": ["stacks/shop.yml"], "environment": {"GREETING": "good morning"}}
@@ -115,3 +116,34 @@ def test_a_mistake_in_a_file_registers_nothing(stack: Project) -> None:
     assert "services.web Additional property imag is not allowed" in failed.output
     assert "Traceback" not in failed.output
     assert not stack.folder.joinpath("steps").exists()
+
+
+@pytest.mark.skipif(not has_docker(), reason="needs the docker command, version 23 or newer")
+def test_a_harmful_file_stops_an_update_but_no_refresh_or_destroy(stack: Project) -> None:
+    def database(password: str, **more: Any) -> None:
+        write(
+            stack,
+            {"services": {"db": {"image": "postgres:17", "environment": {"POSTGRES_PASSWORD": password}, **more}}},
+        )
+
+    stack.environment["FAKE_PLAN"] = "true"
+    want(stack)
+    database("old")
+    stack.up().expect()
+    asked(stack)
+
+    database("new", deploy={"labels": {"metalswarm.min_replicas": "2"}})
+    assert "metalswarm.min_replicas: is unknown" in stack.up().expect(ok=False).output
+    stack.run("refresh", "--yes", "--stack", stack.stack).expect()
+    database("new")
+    consent = re.search(r"blue/shop_db@\w+", stack.up().expect(ok=False).output)
+    assert consent
+    assert asked(stack) == []
+    want(stack, limits={"new_passwords": [consent[0]]})
+    stack.up().expect()
+    assert asked(stack) == [DEPLOYED]
+
+    database("newer")
+    assert "would ignore its new password" in stack.preview().expect(ok=False).output
+    database("newer", deploy={"labels": {"metalswarm.min_replicas": "2"}})
+    stack.run("destroy", "--yes", "--stack", stack.stack).expect()

@@ -97,6 +97,7 @@ def add_domains(stack: LabStack, pebble: Pebble) -> None:
 
 def remove_https(stack: LabStack) -> None:
     del stack.fleet["clusters"]["blue"]["https"]
+    write_site(stack, "shop", {})
     stack.up().expect()
     assert not listens(stack.address("n1"), 443)
     assert "https" not in stack.ssh("n1", "docker network ls; docker service ls; systemctl list-units --all")

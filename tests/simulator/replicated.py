@@ -21,7 +21,8 @@ CATCH_UP_SECONDS, CLONE_SECONDS = 40.0, 700.0
 def replicated(*constraints: str) -> dict[str, Any]:
     deploy = {"mode": "global", "labels": {MIN_REPLICAS: "2"}, "placement": {"constraints": [*constraints]}}
     mounts = [{"type": "volume", "source": "rows", "target": "/data"}]
-    return {"services": {"pg": {"image": "pg:1", "volumes": mounts, "deploy": deploy}}, "volumes": {"rows": {}}}
+    service = {"image": "pg:1", "volumes": mounts, "healthcheck": {"test": ["CMD", "caught-up"]}, "deploy": deploy}
+    return {"services": {"pg": service}, "volumes": {"rows": {}}}
 
 
 class ReplicatedSteps:

@@ -84,8 +84,29 @@ def exposed_stacks(own: Environment, seeds: Sequence[bytes], in_use: int, other:
     return [own] * is_exposed + [other] * exposes
 
 
+def repairs_hosts(last: Fleet, new: Fleet) -> bool:
+    """Return True if an update may deal with a failed host. That cannot wait for a rotation, which needs all hosts."""
+    hosts = (*last.hosts.values(), *new.hosts.values())
+    kept = (name in new.hosts and new.hosts[name].generation <= host.generation for name, host in last.hosts.items())
+    overrides = (cluster.override for cluster in new.clusters.values())
+    gives_up_data = new.limits.restore or new.limits.abandon
+    return any(host.hold or host.lost for host in hosts) or not all(kept) or any(overrides) or bool(gives_up_data)
+
+
+def refuse_sharing(stack: str, reasons: Sequence[str]) -> None:
+    """Refuse an update of a stack whose hosts or backups are open to another stack.
+
+    :raises PlanRefused: there is a reason.
+    """
+    if reasons:
+        raise PlanRefused(
+            "\n".join((f"stack {stack} is not separate from the other stacks; nothing was changed", *reasons)),
+            next_step=f"if it restores backups of another stack, or needs a repair first, run {_keep(stack)} instead",
+        )
+
+
 def describe_shared_seed(exposed: Environment, holder: Environment) -> str:
-    """Return the warning for a stack whose current seed another stack has."""
+    """Describe a stack whose current seed another stack has."""
     if not exposed.owner:
         return (
             f"the new stack {exposed.name} has the same seed as {holder.name}, so the secrets of each would open the "
@@ -102,7 +123,7 @@ def describe_shared_seed(exposed: Environment, holder: Environment) -> str:
 
 
 def shared_repositories(own: Environment, other: Environment) -> Iterator[str]:
-    """Yield a warning for each cluster of `own` that stores its volume backups at a URL of `other`.
+    """Describe each cluster of `own` that stores its volume backups at a URL of `other`.
 
     Keepers need no comparison: they are hosts in pools, and a host belongs to one stack.
     """
@@ -113,7 +134,7 @@ def shared_repositories(own: Environment, other: Environment) -> Iterator[str]:
                 f"cluster {cluster} of stack {own.name} and cluster {theirs[url]} of stack {other.name} store their "
                 f"volume backups at the same URL, so the hosts of each can delete the backups of the other: {url}\n"
                 f"  next: in the stack that came later, set `backup.volumes.to` of the cluster to another URL, with "
-                "a login that opens only that URL. If that stack restores these backups, do so after the restore"
+                "a login that opens only that URL"
             )
 
 

@@ -11,9 +11,10 @@ from metalswarm.compose.checked import CheckedCluster, CheckedService, CheckedSt
 from metalswarm.compose.checking.conversion_checks import check_conversion
 from metalswarm.compose.checking.definition_checks import check_files, check_objects, check_service
 from metalswarm.compose.checking.following_checks import check_followers, warn_of_scattered
-from metalswarm.compose.checking.label_checks import find_unknown_labels
+from metalswarm.compose.checking.label_checks import check_labels
 from metalswarm.compose.checking.log_checks import check_log_options
 from metalswarm.compose.checking.overlay_size import check_overlay_sizes
+from metalswarm.compose.consul import PREFIX_VARIABLE, lacks_access
 from metalswarm.compose.generated.proxy import is_traefik
 from metalswarm.compose.services.min_replicas import check_minimum
 from metalswarm.compose.services.routes import DOMAIN
@@ -54,11 +55,12 @@ def check_stacks(
     for stack in stacks:
         check_files(stack)
         check_objects(stack)
-        notes += find_unknown_labels(stack)
+        check_labels(stack)
     for service in services:
         check_service(service)
         check_conversion(service)
         check_log_options(service, fleet)
+        _check_consul(service)
         notes += check_minimum(service)
         if label := _awaited_label(service):
             notes.append(f"{service.stack.name}: {service.name} runs on no host until one gets the label {label}")
@@ -77,6 +79,13 @@ def check_stacks(
     for feature in feature_modules("checks").values():
         notes += feature.check_services(CheckedCluster(fleet, spec, stacks, services, problems))
     return notes + check_overlay_sizes(stacks, services, hosts, spec.swarm)
+
+
+def _check_consul(service: CheckedService) -> None:
+    if lacks_access(service.name, service.settings, service.stack.source.consul):
+        allowed = f"{service.name} in `consul: [...]` of the Docker stack {service.stack.name} in the stack file"
+        what = "has no value, so the service needs Consul, which it does not get"
+        service.refuse_update(("environment", PREFIX_VARIABLE), what, allowed)
 
 
 def _awaited_label(service: CheckedService) -> str:

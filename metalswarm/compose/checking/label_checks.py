@@ -1,4 +1,4 @@
-"""Labels that look like those of Metalswarm, but have no effect. Earlier releases accept them, so they only warn."""
+"""Refusals of labels that look like those of Metalswarm, but have no effect."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from metalswarm.compose.services.min_replicas import MIN_REPLICAS
 from metalswarm.compose.services.routes import CERTIFICATES, DOMAIN
 from metalswarm.compose.services.volumes import DISPOSABLE, PINNED, SHARED, STAYS_WITH
 from metalswarm.compose.syntax.document import entries
-from metalswarm.compose.syntax.names import BUILT_LABEL, WARNING
+from metalswarm.compose.syntax.names import BUILT_LABEL
 
 _KNOWN = {
     "services": (
@@ -30,15 +30,16 @@ _KNOWN = {
 _GENERATED = (BUILT_LABEL, "metalswarm.definition", "metalswarm.stack", "metalswarm.version")
 
 
-def find_unknown_labels(stack: CheckedStack) -> Iterator[str]:
-    """Yield a warning for each such label in the user's files."""
+def check_labels(stack: CheckedStack) -> None:
+    """Refuse each such label in the user's files."""
     if stack.source.place:
         return
     for section, known in _KNOWN.items():
         for name, settings in entries(stack.normal, section):
-            labels = [*(settings.get("labels") or ()), *((settings.get("deploy") or {}).get("labels") or ())]
-            for label in _unknown(labels, known):
-                yield f"{stack.name}: {WARNING}the label {label} of {name} is unknown. {_advice(label, known)}"
+            for place, holder in (((), settings), (("deploy",), settings.get("deploy") or {})):
+                for label in _unknown(holder.get("labels") or (), known):
+                    path = (section, name, *place, "labels", label)
+                    stack.refuse_update(path, "is unknown, so it has no effect", _allowed(label, known))
 
 
 def _unknown(labels: Iterable[str], known: Sequence[str]) -> Iterator[str]:
@@ -48,6 +49,6 @@ def _unknown(labels: Iterable[str], known: Sequence[str]) -> Iterator[str]:
             yield label
 
 
-def _advice(label: str, known: Sequence[str]) -> str:
-    similar = get_close_matches(label.lower(), known, cutoff=0.85)
-    return f"Did you mean {similar[0]}?" if similar else f"Metalswarm reads {', '.join(known)}"
+def _allowed(label: str, known: Sequence[str]) -> str:
+    similar = get_close_matches(label.lower(), known, n=1, cutoff=0.85)
+    return ", ".join(similar) or f"{', '.join(known)}, or a label with another prefix"

@@ -10,7 +10,6 @@ from typing import Any
 from metalswarm.actions import Line, Verb, named
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
-from metalswarm.compose.previews.first_start import warn_of_ignored_passwords
 from metalswarm.compose.previews.sites import Site, describe_outage, describe_removal, sites_in
 from metalswarm.compose.services.min_replicas import describe_hosts, describe_release
 from metalswarm.compose.services.routes import NETWORK
@@ -73,7 +72,6 @@ class StacksUpdate:
             yield Line(f"network {network} is replaced ({', '.join(keys)})")
         yield from self._outages()
         yield from self._guarded_releases()
-        yield from self._ignored_passwords()
         for volume, options in old["volumes"].items():
             if options != new["volumes"].get(volume, options):
                 yield Line(f"volume {volume} keeps its old options on hosts that have it, until you remove it there")
@@ -119,12 +117,6 @@ class StacksUpdate:
                     "are replaced again to open them"
                 )
                 yield Line(text, may=named([service.name], Verb.OUTAGE))
-
-    def _ignored_passwords(self) -> Iterator[Line]:
-        before, after = _data_by_service(self.last), _data_by_service(self.now)
-        for service in self._kept_services:
-            if before.get(service.name, set()) & after.get(service.name, set()):
-                yield from map(Line, warn_of_ignored_passwords(service.name, service.will, service.keys))
 
     def additions(self) -> Iterator[Line]:
         """Describe rolling updates, new services, and stacks of which only the files are known."""
@@ -437,12 +429,6 @@ class _Service:
     def _restarts(self) -> bool:
         """True if the tasks change. A new constraint only moves those that no longer fit."""
         return any(not key.startswith(_OUTSIDE_TASKS) and key not in _CONSTRAINTS for key in self.keys)
-
-
-def _data_by_service(plans: Plans) -> dict[str, set[str]]:
-    """Return the volumes and directories that each service writes."""
-    consumers = (consumer for plan in plans.values() for consumer in plan.get("data", ()))
-    return {data["name"]: {*data.get("written", ()), *data.get("other_data", ())} for data in consumers}
 
 
 def _minimums(plans: Plans) -> dict[str, int]:

@@ -2,10 +2,18 @@
 
 from __future__ import annotations
 
+import hashlib
+import json
+import posixpath
 import re
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
+
+LOGIN_FILES = "login_files"
+"""Key of a stack's plan. By service, it has the keys of the secrets and configs that hold such a password."""
+
+_Settings = Mapping[str, Any]
 
 
 @dataclass(frozen=True)
@@ -33,23 +41,82 @@ _DATABASES = (
 )
 
 
-def warn_of_ignored_passwords(service: str, settings: Mapping[str, Any], changed: Collection[str]) -> Iterator[str]:
-    """Yield a warning if a service that keeps its data gets a new password.
+def password_files_in(stack: str, normal: _Settings) -> dict[str, list[str]]:
+    """Return the value of :data:`LOGIN_FILES`. The plan has only digests of the variables that name the files."""
+    found = {f"{stack}_{name}": [*_password_files(service)] for name, service in (normal.get("services") or {}).items()}
+    return {name: keys for name, keys in found.items() if keys}
 
-    :param settings: of the service in its new plan.
-    :param changed: keys of the settings that differ from the last plan.
+
+def _password_files(service: _Settings) -> Iterator[str]:
+    database, environment = _database_of(service), service.get("environment") or {}
+    paths = {environment.get(f"{name}_FILE") for name in database.variables} if database else set()
+    for kind, directory in (("secrets", "/run/secrets"), ("configs", "/")):
+        for used in service.get(kind) or ():
+            if posixpath.join(directory, used.get("target") or used["source"]) in paths:
+                yield f"{kind}.{used['source']}"
+
+
+def _database_of(service: _Settings) -> _Database | None:
+    return next((one for one in _DATABASES if re.search(one.images, service.get("image") or "")), None)
+
+
+@dataclass(frozen=True)
+class _NewPassword:
+    """A password that a service would ignore.
+
+    :ivar keys: of the service's plan.
+    :ivar consent: names the service, and stands for the old and the new values.
     """
-    secrets = [key.removeprefix("secrets.") for key in changed if key.startswith("secrets.") and key in settings]
-    for database in _DATABASES:
-        if not re.search(database.images, settings.get("image", "")):
+
+    service: str
+    keys: Sequence[str]
+    command: str
+    consent: str
+
+    def is_allowed(self, consents: Collection[str]) -> bool:
+        """Another entry for the service voids the consent, because it could cover a later change."""
+        prefix = self.consent.rpartition("@")[0]
+        return {entry for entry in consents if entry.rpartition("@")[0] == prefix} == {self.consent}
+
+
+def ignored_passwords(
+    cluster: str, last: Mapping[str, _Settings], now: Mapping[str, _Settings], consents: Collection[str]
+) -> Iterator[str]:
+    """Yield a refusal for each database that keeps its data, and gets a new password without consent.
+
+    :param cluster: its id.
+    :param last, now: plans by stack.
+    """
+    changes = [one for stack in sorted(last.keys() & now.keys()) for one in _changes(cluster, last[stack], now[stack])]
+    others = [entry for entry in consents if not entry.startswith(f"{cluster}/")]
+    entries = ", ".join([*others, *(change.consent for change in changes)])
+    for change in (change for change in changes if not change.is_allowed(consents)):
+        yield (
+            f"service {change.service} would ignore its new password ({', '.join(change.keys)}), because its data has "
+            "the old one, so clients with the new one would fail\n"
+            f"  next: undo that edit; or set the new password in the running database with `{change.command}`, then "
+            f"set `limits.new_passwords: [{entries}]` in the stack file"
+        )
+
+
+def _changes(cluster: str, last: _Settings, now: _Settings) -> Iterator[_NewPassword]:
+    for name, will in now.get("services", {}).items():
+        was, database = last.get("services", {}).get(name), _database_of(will)
+        if was is None or database is None or _starts_empty(name, last, now):
             continue
-        given = [name for name in database.variables if f"environment.{name}" in settings]
-        new = [name for name in given if f"environment.{name}" in changed]
-        # The plan does not tell which secret the variable names.
-        if secrets and any(f"environment.{name}_FILE" in settings for name in database.variables):
-            new.append(f"password in secret {' or '.join(secrets)}")
-        if new:
-            yield (
-                f"warning: service {service} ignores a new {' or '.join(new)}, because its data has the old password. "
-                f"Clients with the new password fail, unless you first set it with `{database.command}`"
-            )
+        variables = (f"environment.{variable}{end}" for variable in database.variables for end in ("", "_FILE"))
+        given = [key for key in (*variables, *now.get(LOGIN_FILES, {}).get(name, ())) if key in will]
+        if keys := [key for key in given if was.get(key) != will[key]]:
+            # The values are digests with the seed, so the ID tells nothing about a password.
+            values = json.dumps([[key, was.get(key), will[key]] for key in keys])
+            consent = f"{cluster}/{name}@{hashlib.sha256(values.encode()).hexdigest()[:8]}"
+            yield _NewPassword(name, keys, database.command, consent)
+
+
+def _starts_empty(service: str, last: _Settings, now: _Settings) -> bool:
+    """Return True if the files replace all of a service's data. Without a mount, the image's volume has it."""
+    before, after = (
+        {place for data in plan.get("data", ()) if data["name"] == service for place in data.get("written", ())}
+        for plan in (last, now)
+    )
+    return bool(before and after) and before.isdisjoint(after)

@@ -63,7 +63,7 @@ def _unset_variables(source: Source, normal: Mapping[str, Any]) -> Iterator[str]
     def is_filled_in(service: str, variable: str) -> bool:
         if source.consul and source.consul.covers(service):
             return variable in source.consul.variables(source.name)
-        return variable == PREFIX_VARIABLE  # `without_access` warns of it
+        return variable == PREFIX_VARIABLE  # `lacks_access` decides about it
 
     unset = [
         (name, variable)

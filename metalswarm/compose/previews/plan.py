@@ -11,6 +11,7 @@ from metalswarm.compose.builds.spec import withheld_paths
 from metalswarm.compose.builds.withholding import WITHHELD
 from metalswarm.compose.deployment import IGNORED, deployment_of
 from metalswarm.compose.digest import digest_with
+from metalswarm.compose.previews.first_start import LOGIN_FILES, password_files_in
 from metalswarm.compose.previews.notes import SILENTLY
 from metalswarm.compose.services.min_replicas import minimums_in
 from metalswarm.compose.services.stages import Dependencies
@@ -45,6 +46,7 @@ def plan_stack(source: Source, normal: Mapping[str, Any] | None, seed: bytes) ->
     plan = _Plan(source, normal, seed)
     data = list(plan.data())
     optional: dict[str, Any] = {"data": data, "awaited": sorted(Dependencies.of(source, normal).awaited_jobs)}
+    optional[LOGIN_FILES] = password_files_in(source.name, normal)
     optional["minimums"] = minimums_in(source.name, normal)
     optional["built"] = [source.masked(build.describe(source.builder)) for build in source.builds]
     given = {key: value for key, value in optional.items() if value}

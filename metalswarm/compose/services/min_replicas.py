@@ -56,6 +56,7 @@ def check_minimum(service: CheckedService) -> Iterator[str]:
         for key in UPDATE_KEYS:
             _check_pace(service, key)
             _check_order(service, key, mounts)
+        _check_health(service)
         yield from _unprotected(service, mounts)
 
 
@@ -66,15 +67,18 @@ def _check_order(service: CheckedService, key: str, mounts: list[Mount]) -> None
         service.refuse(("deploy", key, "order"), what, "stop-first", value="start-first")
 
 
-def _unprotected(service: CheckedService, mounts: list[Mount]) -> Iterator[str]:
-    """Yield a warning for each setting with which the label protects less than it seems to."""
-    warning = f"{service.stack.name}: warning: {service.name} has {MIN_REPLICAS}"
+def _check_health(service: CheckedService) -> None:
+    """The image's own check does not count, because nothing tells before the release whether it has one."""
     check = service.settings.get("healthcheck") or {}
-    if check.get("disable") or check.get("test") == ["NONE"]:
-        yield (
-            f"{warning} and disables its health check, so a replica counts as healthy before it has caught up. "
-            "Add a health check"
-        )
+    if check.get("disable") or check.get("test") in (None, [], ["NONE"]):
+        what = f"is missing or disabled, so {MIN_REPLICAS} would count a replica that has not caught up"
+        allowed = "a command that succeeds once the replica has all data; repeat the image's own check if it does that"
+        service.refuse_update(("healthcheck", "test"), what, allowed)
+
+
+def _unprotected(service: CheckedService, mounts: list[Mount]) -> Iterator[str]:
+    """Yield a warning for the data that the label does not protect."""
+    warning = f"{service.stack.name}: warning: {service.name} has {MIN_REPLICAS}"
     for data in Consumer(service.name).mounting(mounts, {}).other_data:
         yield (
             f"{warning}, which does not keep an installation from erasing the last copy of its "

@@ -7,6 +7,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from metalswarm.compose.services.traefik_labels import Definition, definitions_in, hosts_in
+
 if TYPE_CHECKING:
     from metalswarm.compose.source import Source
 
@@ -18,7 +20,6 @@ NETWORK = "zz-metalswarm-https"
 """Docker's DNS searches a task's networks by name. With this one last, `web` still means that of its own stack."""
 
 _DOMAIN_NAME = re.compile(r"(?=.{4,253}$)(?:[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z][a-z0-9-]{0,61}[a-z0-9]")
-_HOST_MATCHER = re.compile(r"""(?<![!\w])Host\(\s*[`"]([^`"]*)[`"]""")
 _NETWORK_LABELS = ("traefik.docker.network", "traefik.swarm.network")
 # All requests share one round robin, so a retry can meet the same dead task again, and under steady traffic it does
 # so every time. Traefik varies the pause at random, which breaks that rhythm. Its other means do harm: the passive
@@ -138,8 +139,13 @@ def _wildcard_matcher(wildcard: str) -> str:
 
 
 def _secure_domains(labels: Mapping[str, str]) -> Iterator[str]:
-    """Yield the domains in the rules of the routers on port 443."""
-    for key, rule in labels.items():
-        router = re.fullmatch(r"(traefik\.http\.routers\.[^.]+)\.rule", key)
-        if router and "websecure" in split_list(labels.get(f"{router[1]}.entrypoints", "websecure")):
-            yield from filter(is_domain, map(str.lower, _HOST_MATCHER.findall(rule)))
+    """Yield the domains that need a certificate."""
+    for router in definitions_in(labels, "router"):
+        if router.ends_tls:
+            yield from domains_of(router)
+
+
+def domains_of(router: Definition) -> list[str]:
+    """Return the domains that a router names in its rule or in `tls.domains`, without wildcards."""
+    listed = (domain for key in router.options if key.startswith("tls.domains") for domain in router.values(key))
+    return [*dict.fromkeys(filter(is_domain, [*hosts_in(router.rule), *map(str.lower, listed)]))]

@@ -39,6 +39,14 @@ class Definition:
     def is_on_port_443(self) -> bool:
         return "websecure" in (self.values("entrypoints") or ["websecure"])
 
+    @property
+    def ends_tls(self) -> bool:
+        """True for a router whose visitors get a certificate from the proxy."""
+        if self.protocol == "http":
+            return self.is_on_port_443
+        has_tls = any(option.startswith("tls") and value.lower() != "false" for option, value in self.options.items())
+        return has_tls and self.options.get("tls.passthrough", "").lower() != "true"
+
 
 def is_definition(label: str) -> bool:
     return bool(_LABEL.fullmatch(label))

@@ -23,14 +23,18 @@ from metalswarm.compose.services.traefik_labels import is_definition
 from metalswarm.compose.syntax.objects import object_name, used_networks
 from metalswarm.features.firewall.published import firewalls_of
 from metalswarm.features.https.collisions import check_collisions
+from metalswarm.features.https.program.plan import is_refused_by
 from metalswarm.features.https.program.routes import is_enabled
 from metalswarm.features.https.program.settings import CHALLENGE_PORT, is_in_zones
 from metalswarm.features.https.proxy_checks import check_proxy
 from metalswarm.features.https.router_checks import certificates_of, check_routers
+from metalswarm.features.https.trusted_ranges import check_trusted_ranges
 from metalswarm.settings.sections.https import LETS_ENCRYPT, HttpsSpec
 
 _LABELS = ("deploy", "labels")
 _ENABLE = "traefik.enable"
+_OFF = ("false", "f", "0")
+_SWITCH_OFF = f'`{_ENABLE}: "false"` in `deploy.labels`, which leaves the service without a route'
 
 
 _NOT_IN_DEBIAN = ("acme-dns", "azure", "cloudflare")
@@ -39,11 +43,11 @@ _NOT_IN_DEBIAN = ("acme-dns", "azure", "cloudflare")
 def check_services(checked: CheckedCluster) -> Iterator[str]:
     https = checked.cluster.https
     if https is None:
-        yield from _unserved_domains(checked)
+        _check_unserved_domains(checked)
         return
     for service in checked.services:
         _check_challenge_port(service, checked.cluster.managers)
-        yield from _unseen_labels(service)
+        yield from _check_unseen_labels(service)
     routed = [service for service in checked.services if is_routed(service.settings)]
     _check_domains(routed)
     _check_names(routed, checked.services)
@@ -52,8 +56,9 @@ def check_services(checked: CheckedCluster) -> Iterator[str]:
         _check_entry_points(service, https)
         yield from _certificates(service, checked.cluster.name, https)
     yield from check_routers(routed, https)
-    yield from check_collisions(routed)
+    check_collisions(routed)
     yield from check_proxy(checked, https, routed)
+    check_trusted_ranges(checked, https, routed)
     yield from _closed_to_issuer(checked, https)
     if https.dns and https.dns.provider in _NOT_IN_DEBIAN and not https.lego:
         yield (
@@ -62,13 +67,12 @@ def check_services(checked: CheckedCluster) -> Iterator[str]:
         )
 
 
-def _unserved_domains(checked: CheckedCluster) -> Iterator[str]:
+def _check_unserved_domains(checked: CheckedCluster) -> None:
     for service in checked.services:
-        if DOMAIN in service_labels(service.settings):
-            yield (
-                f"{service.stack.name}: warning: no proxy serves the domain of {service.name}. "
-                f"Set `clusters.{checked.cluster.name}.https.email` in the stack file"
-            )
+        labels = service_labels(service.settings)
+        if DOMAIN in labels and labels.get(_ENABLE, "").lower() not in _OFF:
+            allowed = f"`clusters.{checked.cluster.name}.https.email` in the stack file; or {_SWITCH_OFF}"
+            service.refuse_update((*_LABELS, DOMAIN), "is served by no proxy", allowed)
 
 
 def _check_challenge_port(service: CheckedService, managers: Sequence[str]) -> None:
@@ -78,24 +82,25 @@ def _check_challenge_port(service: CheckedService, managers: Sequence[str]) -> N
             service.refuse(("ports",), "is in use by `https`", "a free port", value=CHALLENGE_PORT)
 
 
-def _unseen_labels(service: CheckedService) -> Iterator[str]:
+def _check_unseen_labels(service: CheckedService) -> Iterator[str]:
     of_containers, of_service = service.settings.get("labels") or {}, service_labels(service.settings)
     if DOMAIN in of_containers:
         service.refuse(("labels", DOMAIN), "has no effect on a container", "the same label in `deploy.labels`")
     switches = [str(value).lower() for label, value in of_containers.items() if label.lower() == _ENABLE]
     switch = of_service.get(_ENABLE, "".join(switches)).lower()
-    if switch in ("false", "f", "0"):
+    if switch in _OFF:
         if DOMAIN in of_service and not is_enabled(of_service):
             yield (
                 f"{service.stack.name}: warning: the proxy does not serve the domain of {service.name}. "
                 f"Remove `{_ENABLE}` from its `deploy.labels`"
             )
         return
-    begin = f"{service.stack.name}: warning: the proxy does not see the Traefik labels of {service.name}."
+    what, switch_on = "has Traefik labels that the proxy does not see", f'`{_ENABLE}: "true"`'
     if any(is_definition(label) and label.lower() not in of_service for label in of_containers):
-        yield f"{begin} Move them from `labels` to `deploy.labels`" + ("" if switch else f', with `{_ENABLE}: "true"`')
+        moved = "the same labels in `deploy.labels`" + ("" if switch else f", with {switch_on}")
+        service.refuse_update(("labels",), what, f"{moved}; or {_SWITCH_OFF}")
     elif any(map(is_definition, of_service)) and not is_routed(service.settings):
-        yield f'{begin} Add `{_ENABLE}: "true"` to its `deploy.labels`'
+        service.refuse_update(_LABELS, what, f"{switch_on} beside them; or {_SWITCH_OFF}")
 
 
 def _check_domains(services: Sequence[CheckedService]) -> None:
@@ -176,11 +181,13 @@ def _closed_to_issuer(checked: CheckedCluster, https: HttpsSpec) -> Iterator[str
     if https.server != LETS_ENCRYPT or https.certificates:
         return
     domains = (domain for service in checked.services for domain in certificates_of(service))
-    if https.dns and all(_uses_dns(https, domain) for domain in domains):
+    if all(_uses_dns(https, domain) or is_refused_by(https.server, domain) for domain in domains):
         return
-    firewalls = firewalls_of(checked.fleet, checked.cluster.id)
-    if closed := [name for name in checked.cluster.managers if name in firewalls and firewalls[name].limits("80/tcp")]:
-        yield (
-            f"warning: Let's Encrypt cannot validate domains, because the firewall of {', '.join(closed)} restricts "
-            "port 80. Set `80: all` in `firewall.ports`"
-        )
+    firewalls, managers = firewalls_of(checked.fleet, checked.cluster.id), checked.cluster.managers
+    closed = [name for name in managers if name in firewalls and firewalls[name].limits("80/tcp")]
+    what = f"Let's Encrypt cannot validate domains, because the firewall of {', '.join(closed)} restricts port 80"
+    if len(closed) == len(managers):
+        allowed = "`80: all` in `firewall.ports`; or `https.dns`, or your own certificates"
+        checked.problems.harms.add(("clusters", checked.cluster.name, "https"), what, allowed)
+    elif closed:  # the domains may lead only to the others
+        yield f"warning: {what}. Set `80: all` in `firewall.ports`"

@@ -8,8 +8,8 @@ from itertools import combinations
 
 from metalswarm.compose.checked import CheckedService
 from metalswarm.compose.services.traefik_labels import Definition, has_only_hosts, hosts_in
-from metalswarm.compose.syntax.names import WARNING
 from metalswarm.features.https.router_checks import defined_by
+from metalswarm.settings.problems import Path
 
 
 @dataclass(frozen=True)
@@ -19,14 +19,20 @@ class _Claim:
     owner: CheckedService
     definition: Definition
 
+    @property
+    def path(self) -> Path:
+        return "deploy", "labels", self.definition.label()
+
+    @property
+    def own_name(self) -> str:
+        return f"a name of its own in each of the two, like {self.owner.stack.name}-{self.definition.name}"
+
     def refuse(self, what: str) -> None:
-        definition, stack = self.definition, self.owner.stack.name
-        allowed = f"a name of its own in each of the two, like {stack}-{definition.name}"
-        self.owner.refuse(("deploy", "labels", definition.label()), what, allowed)
+        self.owner.refuse(self.path, what, self.own_name)
 
 
-def check_collisions(services: Sequence[CheckedService]) -> Iterator[str]:
-    """Refuse the names that break a route, and yield warnings."""
+def check_collisions(services: Sequence[CheckedService]) -> None:
+    """Refuse the names that break a route, or send requests to the wrong service."""
     # Traefik reads the labels only of services with tasks.
     running = [service for service in services if service.tasks]
     for first, second in _namesakes(running, "router"):
@@ -36,8 +42,8 @@ def check_collisions(services: Sequence[CheckedService]) -> Iterator[str]:
         if _settings(first) != _settings(second) and _is_used(first.definition, running):
             second.refuse(f"is also a middleware of {first.owner}, with other settings, so Traefik drops both")
     for first, second in _namesakes(running, "service"):
-        yield from _check_shared_service(first, second)
-    yield from _contested_domains(running)
+        _check_shared_service(first, second)
+    _check_contested_domains(running)
 
 
 def _claims(services: Sequence[CheckedService], kind: str) -> list[_Claim]:
@@ -81,8 +87,8 @@ def _is_used(middleware: Definition, services: Sequence[CheckedService]) -> bool
     return any(name.removesuffix("@swarm") == middleware.name for names in (*routers, *chains) for name in names)
 
 
-def _check_shared_service(first: _Claim, second: _Claim) -> Iterator[str]:
-    """Traefik balances among the tasks of both services. That is intended if they are versions of one site."""
+def _check_shared_service(first: _Claim, second: _Claim) -> None:
+    """Traefik balances among the tasks of both services. That is intended for versions of one site in one stack."""
     rules = [_rules_leading_to(claim) for claim in (first, second)]
     are_two_sites = all(rules) and rules[0].isdisjoint(rules[1])
     are_two_stacks = first.owner.stack is not second.owner.stack
@@ -91,10 +97,9 @@ def _check_shared_service(first: _Claim, second: _Claim) -> Iterator[str]:
     elif are_two_sites and are_two_stacks:
         second.refuse(f"is also a Traefik service of {first.owner}, so each would get requests for the other's site")
     elif are_two_sites or are_two_stacks:
-        yield (
-            f"{second.owner.stack.name}: {WARNING}{second.owner} gets a share of the requests for {first.owner}, "
-            f"because both define the Traefik service {second.definition.name}. Rename it to keep them apart"
-        )
+        what = f"is also a Traefik service of {first.owner}, so each would get a share of the other's requests"
+        canary = "" if are_two_sites else "; or two versions of one site in one Docker stack"
+        second.owner.refuse_update(second.path, what, second.own_name + canary)
 
 
 def _rules_leading_to(target: _Claim) -> set[str]:
@@ -103,8 +108,8 @@ def _rules_leading_to(target: _Claim) -> set[str]:
     return {router.definition.rule for router in routers if _target(router).removesuffix("@swarm") == name}
 
 
-def _contested_domains(services: Sequence[CheckedService]) -> Iterator[str]:
-    """Warn of routers that each match a whole domain. A path or a priority shows that the user shares it on purpose."""
+def _check_contested_domains(services: Sequence[CheckedService]) -> None:
+    """Refuse routers that each match a whole domain. A path or a priority shows that the user shares it on purpose."""
     routers: dict[str, list[_Claim]] = {}
     for claim in _claims(services, "router"):
         router = claim.definition
@@ -115,7 +120,6 @@ def _contested_domains(services: Sequence[CheckedService]) -> Iterator[str]:
     for domain, claims in routers.items():
         for first, second in combinations(claims, 2):
             if first.owner is not second.owner and _target(first) != _target(second):
-                yield (
-                    f"{second.owner.stack.name}: {WARNING}{domain} is a domain of both {first.owner} and "
-                    f"{second.owner}, and only one of them gets its requests. Remove it from the other"
-                )
+                what = f"is also a domain of {first.owner}, and only one of the two would get its requests"
+                allowed = "each domain once; or a path or a `priority` in one of the two routers"
+                second.owner.refuse_update(second.path, what, allowed, value=domain)

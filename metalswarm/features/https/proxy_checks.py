@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-import ipaddress
 import re
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
 
 from metalswarm.compose.checked import CheckedCluster, CheckedService
 from metalswarm.compose.generated.proxy import published_ports, traefik_version
 from metalswarm.compose.syntax.names import HTTPS, WARNING
 from metalswarm.features.https.program.plan import is_refused_by
 from metalswarm.features.https.router_checks import certificates_of, defined_by
-from metalswarm.settings.checking.networks import bridges
 from metalswarm.settings.sections.https import HttpsSpec
 
 # Source: Boulder, policy/pa.go.
@@ -23,9 +20,8 @@ _OLDEST_FOR_DOCKER_29 = (3, 6, 1)
 
 def check_proxy(checked: CheckedCluster, https: HttpsSpec, routed: Sequence[CheckedService]) -> Iterator[str]:
     yield from _check_email(checked, https, routed)
-    yield from _check_image(checked, https)
+    _check_image(checked, https)
     yield from _unpublished_ports(https, routed)
-    yield from _open_allow_lists(checked, routed)
 
 
 def _check_email(checked: CheckedCluster, https: HttpsSpec, routed: Sequence[CheckedService]) -> Iterator[str]:
@@ -41,17 +37,14 @@ def _check_email(checked: CheckedCluster, https: HttpsSpec, routed: Sequence[Che
         checked.problems.add(place, what, "your own email address", value=https.email)
 
 
-def _check_image(checked: CheckedCluster, https: HttpsSpec) -> Iterator[str]:
-    version = traefik_version(https.image)
+def _check_image(checked: CheckedCluster, https: HttpsSpec) -> None:
+    version, place = traefik_version(https.image), ("clusters", checked.cluster.name, HTTPS, "image")
     if version and version < (3,):
-        place, what = ("clusters", checked.cluster.name, HTTPS, "image"), "does not know the proxy's options"
-        checked.problems.add(place, what, "Traefik 3.6.1 or newer", value=https.image)
+        checked.problems.add(place, "does not know the proxy's options", "Traefik 3.6.1 or newer", value=https.image)
     # A tag like v3.6 is the newest patch.
     elif version and version < _OLDEST_FOR_DOCKER_29[: len(version)]:
-        yield (
-            f"{HTTPS}: {WARNING}{https.image} finds no service on Docker Engine 29 or newer. "
-            f"Remove `https.image` to get {HttpsSpec.image}"
-        )
+        allowed = f"Traefik 3.6.1 or newer; without this key, it is {HttpsSpec.image}"
+        checked.problems.harms.add(place, "finds no service on Docker Engine 29 or newer", allowed, value=https.image)
 
 
 def _unpublished_ports(https: HttpsSpec, routed: Sequence[CheckedService]) -> Iterator[str]:
@@ -68,28 +61,3 @@ def _unpublished_ports(https: HttpsSpec, routed: Sequence[CheckedService]) -> It
     for what, port in needed.items():
         if port not in published_ports(https):
             yield f"{HTTPS}: {WARNING}{what} is unreachable from outside. Add {port} to `https.ports`"
-
-
-def _open_allow_lists(checked: CheckedCluster, routed: Sequence[CheckedService]) -> Iterator[str]:
-    """Docker relays IPv6 connections to the proxy by IPv4, from the gateway of docker_gwbridge."""
-    fleet = checked.fleet
-    daemons = [{**fleet.docker.daemon, **fleet.hosts[name].daemon} for name in checked.cluster.managers]
-    gateways = {subnet[1] for daemon in daemons if (subnet := bridges(daemon, (), in_swarm=True)[-1].subnet)}
-    for service in routed:
-        for middleware in defined_by(service, "middleware"):
-            if any(".ipstrategy" in option for option in middleware.options):
-                continue
-            ranges = [*middleware.values("ipallowlist.sourcerange"), *middleware.values("ipwhitelist.sourcerange")]
-            for network in _networks(ranges):
-                if network.prefixlen and (admitted := sorted(str(ip) for ip in gateways if ip in network)):
-                    yield (
-                        f"{service.stack.name}: {WARNING}{network} in the middleware {middleware.name} admits every "
-                        f"visitor who reaches a manager by IPv6, because Docker relays them from {admitted[0]}. "
-                        "Use a range without that address"
-                    )
-
-
-def _networks(ranges: Sequence[str]) -> Iterator[ipaddress.IPv4Network]:
-    for text in ranges:
-        with suppress(ValueError):  # a range of IPv6, or one that Traefik reports itself
-            yield ipaddress.IPv4Network(text, strict=False)

@@ -9,8 +9,8 @@ import re
 from collections.abc import Collection, Iterator, Sequence
 
 from metalswarm.compose.checked import CheckedService
-from metalswarm.compose.services.routes import CERTIFICATES, is_domain, service_labels, split_list
-from metalswarm.compose.services.traefik_labels import Definition, definitions_in, hosts_in, without_values
+from metalswarm.compose.services.routes import CERTIFICATES, domains_of, is_wildcard, service_labels, split_list
+from metalswarm.compose.services.traefik_labels import Definition, definitions_in, without_values
 from metalswarm.compose.syntax.names import WARNING
 from metalswarm.features.https.program.plan import wildcard_for
 from metalswarm.settings.sections.https import HttpsSpec
@@ -37,7 +37,7 @@ def check_routers(services: Sequence[CheckedService], https: HttpsSpec) -> Itera
     for service in services:
         _check_api(service, options)
         if "--providers.swarm.defaultrule" not in options:
-            yield from _without_router(service, services)
+            _check_has_router(service, services)
         for router in defined_by(service, "router"):
             _check_rule(service, router, options)
             _check_service(service, router)
@@ -62,8 +62,8 @@ def _check_api(service: CheckedService, options: str) -> None:
             service.refuse(("deploy", "labels", label), "would publish Traefik's API", allowed, value=value)
 
 
-def _without_router(service: CheckedService, services: Sequence[CheckedService]) -> Iterator[str]:
-    """Warn of labels without a router, as after a typo in its prefix. The proxies then have no router to reject."""
+def _check_has_router(service: CheckedService, services: Sequence[CheckedService]) -> None:
+    """Refuse labels without a router, as after a typo in its prefix. The proxies then have no router to reject."""
     written = service.settings.get("labels") or {}
     if defined_by(service, "router") or defined_by(service, "middleware") or definitions_in(written, "router"):
         return
@@ -74,10 +74,8 @@ def _without_router(service: CheckedService, services: Sequence[CheckedService])
         if label.startswith("traefik.") and label.endswith(".service")
     }
     if references.isdisjoint(target.name for target in defined_by(service, "service")):
-        yield (
-            f"{service.stack.name}: {WARNING}no router leads to {service.name}. "
-            "Give it a label like traefik.http.routers.NAME.rule in `deploy.labels`"
-        )
+        allowed = "a label like traefik.http.routers.NAME.rule; or no `traefik.enable`"
+        service.refuse_update(("deploy", "labels"), "has no router, so the service gets no requests", allowed)
 
 
 def _check_rule(service: CheckedService, router: Definition, options: str) -> None:
@@ -127,21 +125,25 @@ def _undefined_names(
 
 
 def _missing_certificates(service: CheckedService, router: Definition, certified: Collection[str]) -> Iterator[str]:
-    if not _ends_tls(router):
+    """By default, the label has each domain that a router names. The user's own list may omit one on purpose."""
+    if not router.ends_tls:
         return
-    listed = [
-        domain for option in router.options if option.startswith("tls.domains") for domain in router.values(option)
-    ]
-    domains = dict.fromkeys(filter(is_domain, [*hosts_in(router.rule), *map(str.lower, listed)]))
-    begin = f"{service.stack.name}: {WARNING}the router {router.name} of {service.name} gets no certificate"
+    domains = domains_of(router)
     if missing := [domain for domain in domains if not {domain, wildcard_for(domain)} & {*certified}]:
-        yield f"{begin} for {', '.join(missing)}. List all domains in `{CERTIFICATES}` of `deploy.labels`"
-    elif not certificates_of(service) and not domains and "host" in without_values(router.rule).lower():
-        yield f"{begin}, because its rule names no domain. List its domains in `{CERTIFICATES}` of `deploy.labels`"
+        yield (
+            f"{service.stack.name}: {WARNING}the router {router.name} of {service.name} gets no certificate for "
+            f"{', '.join(missing)}. List all domains in `{CERTIFICATES}` of `deploy.labels`"
+        )
+    elif not (certificates_of(service) or domains or _has_wildcard(certified)) and _matches_hosts(router):
+        what = "names no domain, so the router gets no certificate"
+        path = ("deploy", "labels", router.label("rule"))
+        service.refuse_update(path, what, f"its domains or their wildcard in the label {CERTIFICATES}")
 
 
-def _ends_tls(router: Definition) -> bool:
-    if router.protocol == "http":
-        return router.is_on_port_443
-    has_tls = any(option.startswith("tls") and value.lower() != "false" for option, value in router.options.items())
-    return has_tls and router.options.get("tls.passthrough", "").lower() != "true"
+def _has_wildcard(certified: Collection[str]) -> bool:
+    """The wildcard of another service may cover a pattern."""
+    return any(map(is_wildcard, certified))
+
+
+def _matches_hosts(router: Definition) -> bool:
+    return "host" in without_values(router.rule).lower()

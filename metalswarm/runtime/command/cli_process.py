@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from functools import cache
 from itertools import dropwhile, pairwise
 
-__all__ = ["CliProcess", "find_cli"]
+__all__ = ["CliProcess", "find_cli", "may_update"]
 
 # The engine passes its address to each plugin as the last argument, and launchers pass it on.
 _ADDRESS = re.compile(r"127\.0\.0\.1:\d+")
@@ -88,3 +88,9 @@ def find_cli() -> CliProcess | None:
         return cli and CliProcess(cli.exe(), tuple(cli.cmdline()[1:]), cli.environ().get("PATH"), cli.pid)
     except psutil.Error, OSError:
         return None
+
+
+def may_update() -> bool:
+    """Return False in `pulumi refresh` and `pulumi destroy`, which run the program but apply none of its settings."""
+    cli = find_cli()
+    return not (cli and (cli.is_destroy or cli.command == "refresh"))

@@ -16,9 +16,12 @@ from metalswarm.commands.environments.sharing import (
     needs_keys,
     refuse_copied_seed,
     refuse_same_owner,
+    refuse_sharing,
     refuse_unread,
+    repairs_hosts,
     shared_repositories,
 )
+from metalswarm.commands.environments.stack_files import is_keeping_seed
 from metalswarm.commands.environments.states import Environment, environment_of, read_environments
 from metalswarm.errors import SettingsError
 from metalswarm.runtime.command.pulumi_cli import ask_pulumi
@@ -28,12 +31,12 @@ from metalswarm.runtime.provider.process import process
 from metalswarm.settings.spec import Fleet
 
 _GUARD_SECONDS = 120
-# All that a warning may add to each preview and update.
-_WARNING_SECONDS = 5
+# All that the comparison may add to each preview and update of a running stack.
+_RUNNING_SECONDS = 5
 
 
 def compare_with_other_stacks(last: Fleet, new: Fleet) -> None:
-    """Refuse a stack that would start with the owner or a seed of another. Warn a stack that runs already.
+    """Refuse a stack that would start with the owner of another, or that shares a seed or backups with one.
 
     :param last: settings of the last update.
     :raises PlanRefused: also if a new stack cannot be compared.
@@ -46,12 +49,21 @@ def compare_with_other_stacks(last: Fleet, new: Fleet) -> None:
     if not last.owner or (needs_keys(new) and not needs_keys(last)):
         others = _guard(own, seeds, keeps_seed=keeps_seed)
     else:
-        others = _read_for_warnings(own.name)
+        others = _read_quickly(own.name)
+    refusals: list[str] = []
     for other in others:
         exposed = () if keeps_seed else exposed_stacks(own, seeds, new.seed_number, other)
-        lines = [describe_shared_seed(stack, other if stack is own else own) for stack in exposed]
-        for line in (*lines, *shared_repositories(own, other)):
+        # Only the other stack can end its own exposure.
+        warnings = [describe_shared_seed(other, own)] if other in exposed else []
+        harms = [describe_shared_seed(own, other)] if own in exposed else []
+        harms += shared_repositories(own, other)
+        if harms and (keeps_seed or repairs_hosts(last, new) or is_keeping_seed(Path.cwd(), other.short_name)):
+            warnings += harms
+        else:
+            refusals += harms
+        for line in warnings:
             process.say_once(line, line)
+    refuse_sharing(own.name, refusals)
 
 
 def _guard(own: Environment, seeds: Sequence[bytes], *, keeps_seed: bool) -> list[Environment]:
@@ -77,11 +89,11 @@ def _has_keys(own: Environment) -> bool:
     return False
 
 
-def _read_for_warnings(stack: str) -> list[Environment]:
+def _read_quickly(stack: str) -> list[Environment]:
     """Return the stacks that can be read quickly. `metalswarm validate` waits for all, and names those that fail."""
     if any(file.name != f"Pulumi.{stack}.yaml" for file in Path.cwd().glob("Pulumi.*.yaml")):
         with suppress(SettingsError):
-            return _read(stack, _WARNING_SECONDS)
+            return _read(stack, _RUNNING_SECONDS)
     return []
 
 

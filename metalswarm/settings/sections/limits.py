@@ -38,6 +38,18 @@ def _restored(value: str) -> str:
     return value
 
 
+def _new_password(value: str) -> str:
+    if not re.fullmatch(r"[\w.-]+/[\w.-]+@[0-9a-f]{8}", value):
+        raise problem("is no change of a password", "the entry that the refusal prints, like blue/shop_db@5e76d315")
+    return value
+
+
+def _downgrade(value: str) -> str:
+    if not re.fullmatch(r"\d\S* to \d\S*", value):
+        raise problem("names no two versions", "the value that the refusal prints, like 0.8.0 to 0.7.0")
+    return value
+
+
 @dataclass(frozen=True)
 class Limits(Setting):
     """Limits of an update, and consents to the loss of data. Remove a consent after the update that needs it.
@@ -53,6 +65,9 @@ class Limits(Setting):
     :ivar fall_back: `HOST/VOLUME` for each older copy that replaces data which is given up.
     :ivar restore: `HOST/VOLUME@TIME` for each backup that replaces a volume which must leave a host that does not
         answer. It must be the newest one, unless `!` follows the time.
+    :ivar new_passwords: `CLUSTER/SERVICE@ID` for each new password that you have already set in the running database.
+        The refusal prints the ID, which stands for the old and the new password.
+    :ivar downgrade: `NEWER to OLDER`, the two versions of Metalswarm, if the older may update the state of the newer.
     :ivar drop_backups: hosts whose volume backups are given up if they cannot be copied to another repository.
     """
 
@@ -65,6 +80,8 @@ class Limits(Setting):
     fall_back: tuple[Annotated[str, Rules(_abandoned)], ...] = ()
     restore: tuple[Annotated[str, Rules(_restored)], ...] = ()
     drop_backups: tuple[Name, ...] = ()
+    new_passwords: tuple[Annotated[str, Rules(_new_password)], ...] = ()
+    downgrade: Annotated[str, Rules(_downgrade)] = ""
 
     def restore_time(self, host: str, volume: str) -> str:
         """Return the time of the backup that may replace a volume of a host; empty without consent."""

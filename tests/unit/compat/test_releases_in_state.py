@@ -1,4 +1,4 @@
-"""An older release warns before it acts on the state of a newer one."""
+"""An older release does not update the state of a newer one without consent, and its commands warn."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from metalswarm.project.stack import Stack
 
 
 @pytest.mark.parametrize(
-    ("written", "warns"),
+    ("written", "is_refused"),
     [
         ("0.10.0", True),
         ("0.6.0.post1000+g1111111aa", True),
@@ -19,9 +19,27 @@ from metalswarm.project.stack import Stack
         ("", False),
     ],
 )
-def test_only_a_newer_release_causes_a_warning(monkeypatch, written, warns):
+def test_only_a_newer_release_causes_a_refusal(monkeypatch, written, is_refused):
     monkeypatch.setattr(releases, "this_release", lambda: "0.6.0.post200+g2222222bb.d20270102")
-    assert bool(releases.newer_release_warning({"release": written})) == warns
+    assert bool(releases.downgrade_refusal({"release": written}, "")) == is_refused
+
+
+@pytest.mark.parametrize(
+    ("written", "running", "said"),
+    [
+        ("0.8.0", "0.7.0", ""),
+        ("0.7.0", "0.7.0", ""),
+        ("0.8.0", "0.8.0", ""),
+        ("0.7.0", "0.9.0", ""),
+        ("0.9.0", "0.7.0", "set `limits.downgrade: 0.9.0 to 0.7.0` in the stack file instead"),
+        ("0.8.0", "0.6.0", "set `limits.downgrade: 0.8.0 to 0.6.0` in the stack file instead"),
+        ("0.7.0", "0.8.0", "remove `limits.downgrade` from the stack file"),
+    ],
+)
+def test_a_consent_covers_one_downgrade(monkeypatch, written, running, said):
+    monkeypatch.setattr(releases, "this_release", lambda: running)
+    refusal = releases.downgrade_refusal({"release": written}, "0.8.0 to 0.7.0")
+    assert refusal.endswith(said) if said else not refusal
 
 
 def test_a_command_warns_once_when_it_reads_the_state(monkeypatch, tmp_path, capsys):

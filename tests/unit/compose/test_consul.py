@@ -129,8 +129,9 @@ def test_only_a_service_without_consul_lacks_its_variables(tmp_path):
 
 
 @pytest.mark.parametrize("consul", [False, ["db"]])
-def test_the_example_of_postgres_warns_if_it_does_not_get_consul(tmp_path, compose_bin, consul):
+def test_the_example_of_postgres_is_refused_if_it_does_not_get_consul(tmp_path, compose_bin, consul):
     shutil.copytree(CHECKOUT / "examples/postgres", tmp_path / "postgres")
     stack = {"compose": True, "build": True, "secrets": {"DB_PASSWORD": "db"}}
     prepared = prepare(tmp_path, consul=consul, text="include: [postgres/compose.yaml]", stack=stack)
-    assert "postgres needs Consul" in " ".join(prepared.notes)
+    (harm,) = prepared.harms
+    assert "so the service needs Consul, which it does not get; allowed: postgres in `consul: [...]`" in harm

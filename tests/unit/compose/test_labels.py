@@ -28,14 +28,17 @@ def labelled(*labels, more=""):
     return db(f"deploy: {{labels: {[*labels]}}}, {more}")
 
 
-def test_a_misspelt_label_gets_a_warning_with_the_right_one(tmp_path):
+def test_a_misspelt_label_is_refused_with_the_right_one(tmp_path):
     right = (DOMAIN, "metalswarm.rebalance=false", "swarm.cronjob.enable=true")
-    text = labelled("metalswarm.shedule=@daily", "metalswam.pinned=true", *right, more="volumes: ['data:/data']")
-    notes = prepare(tmp_path, text + "volumes: {data: {labels: [metalswarm.backup=no]}}").notes
-    assert [note.removeprefix("shop: warning: the label ") for note in notes if "unknown" in note] == [
-        "metalswam.pinned of db is unknown. Did you mean metalswarm.pinned?",
-        "metalswarm.shedule of db is unknown. Did you mean metalswarm.schedule?",
-        "metalswarm.backup of data is unknown. Metalswarm reads metalswarm.disposable, metalswarm.shared",
+    wrong = ("metalswarm.shedule=@daily", "metalswam.pinned=true", "metalswarm.min_replicas=2")
+    text = labelled(*wrong, *right, more="volumes: ['data:/data']")
+    harms = prepare(tmp_path, text + "volumes: {data: {labels: [metalswarm.backup=no]}}").harms
+    unknown = "is unknown, so it has no effect; allowed:"
+    assert [harm.split(": ", 2)[2].partition(", metalswarm.shared")[0] for harm in harms] == [
+        f"services.db.deploy.labels.metalswam.pinned: {unknown} metalswarm.pinned",
+        f"services.db.deploy.labels.metalswarm.min_replicas: {unknown} metalswarm.min-replicas",
+        f"services.db.deploy.labels.metalswarm.shedule: {unknown} metalswarm.schedule",
+        f"volumes.data.labels.metalswarm.backup: {unknown} metalswarm.disposable",
     ]
 
 

@@ -55,16 +55,23 @@ def test_too_few_hosts_get_only_a_warning(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("settings", "said"),
-    [
-        ("healthcheck: {disable: true}", "disables its health check"),
-        ("healthcheck: {test: [NONE]}", "disables its health check"),
-        ("volumes: ['/srv/db:/data']", "erasing the last copy of its bind mount /srv/db"),
-    ],
+    "settings",
+    ["init: true", "healthcheck: {start_period: 1h}", "healthcheck: {disable: true}", "healthcheck: {test: [NONE]}"],
 )
-def test_a_gap_in_the_protection_gets_a_warning(tmp_path, settings, said):
-    (note,) = (note for note in prepare(tmp_path, replica(settings)).notes if "min-replicas" in note)
-    assert said in note
+def test_a_minimum_needs_a_health_check(tmp_path, settings):
+    (harm,) = prepare(tmp_path, replica(settings)).harms
+    assert "services.db.healthcheck.test: is missing or disabled" in harm
+
+
+def test_a_minimum_with_a_health_check_is_accepted(tmp_path):
+    assert not prepare(tmp_path, replica("healthcheck: {test: caught-up}")).harms
+
+
+def test_data_in_a_bind_mount_gets_a_warning(tmp_path):
+    (note,) = (
+        note for note in prepare(tmp_path, replica("volumes: ['/srv/db:/data']")).notes if "min-replicas" in note
+    )
+    assert "erasing the last copy of its bind mount /srv/db" in note
 
 
 def test_a_service_that_writes_no_data_may_start_first(tmp_path):

@@ -147,44 +147,6 @@ def test_a_restart_of_the_database_names_the_domains_that_need_it(tmp_path):
     ]
 
 
-@pytest.mark.parametrize(
-    ("database", "variable", "command"),
-    [
-        ("postgres:17", "POSTGRES_PASSWORD", "ALTER ROLE"),
-        ("postgis/postgis:17", "POSTGRES_PASSWORD", "ALTER ROLE"),
-        ("mariadb:11", "MARIADB_ROOT_PASSWORD", "ALTER USER"),
-        ("mongo:8", "MONGO_INITDB_ROOT_PASSWORD", "db.changeUserPassword"),
-        ("redis:8", "REDIS_PASSWORD", None),
-    ],
-)
-def test_only_the_database_is_said_to_ignore_a_new_password(tmp_path, database, variable, command):
-    before, after = (application(tmp_path, database=database, variable=variable, password=word) for word in "ab")
-    warning = (
-        f"warning: service shop_db ignores a new {variable}, because its data has the old password. Clients with the "
-        f"new password fail, unless you first set it with `{command}`"
-    )
-    assert [line for line in preview(before, after) if "ignores" in line] == [warning] * bool(command)
-
-
-@pytest.mark.parametrize(("volume", "is_ignored"), [("data", True), ("fresh", False)])
-def test_a_password_from_a_file_is_ignored_unless_the_volume_is_new_too(tmp_path, volume, is_ignored):
-    def database(volume: str, password: str) -> Prepared:
-        text = f"""
-        services:
-          db:
-            image: postgres:17
-            environment: {{POSTGRES_PASSWORD_FILE: /run/secrets/word}}
-            secrets: [word]
-            volumes: ["{volume}:/data"]
-        secrets: {{word: {{file: word.txt}}}}
-        volumes: {{{volume}: }}
-        """
-        return prepare(tmp_path, {"compose.yaml": text, "word.txt": password})
-
-    shown = preview(database("data", "old"), database(volume, "new"))
-    assert any("ignores a new password in secret word" in line for line in shown) == is_ignored
-
-
 def test_uploads_and_database_prefer_one_host_but_the_members_of_a_cluster_do_not(tmp_path):
     normal = application(tmp_path).normal["shop"]
     assert find_related({"shop": normal})["shop_media"] == {"shop_data", "shop_media"}

@@ -4,22 +4,25 @@ from __future__ import annotations
 
 import base64
 import json
+from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 import yaml
 from typer.testing import CliRunner
 
 from metalswarm.cli.validate import app as validate
-from metalswarm.commands.environments.sharing import exposed_stacks, refuse_copied_seed
+from metalswarm.commands.environments.sharing import KEEP_SEED, exposed_stacks, refuse_copied_seed
 from metalswarm.commands.environments.states import Environment, environment_of, read_environments
 from metalswarm.errors import PlanRefused, SettingsError
 from metalswarm.pki.authority import Authority
 from metalswarm.pki.secrets import ClusterSecrets
 from metalswarm.pki.seed_traces import SeedTraces
+from metalswarm.runtime.provider import other_stacks
 from metalswarm.settings.secrets.seeds import rotation_number
 from metalswarm.settings.sections.swarm import Identity
-from tests.unit.small_fleet import document, write_inventory
+from tests.unit.small_fleet import document, small_fleet, write_inventory
 
 A, B, C = (bytes([number]) * 32 for number in (1, 2, 3))
 RELEASED = Path(__file__).parents[2] / "released"
@@ -86,12 +89,12 @@ def test_a_stack_without_read_permission_is_named_and_empty_ones_are_not_exporte
 @pytest.mark.parametrize(
     ("prod", "staging", "code", "said"),
     [
-        ("s3:https://s3.example.net/a", "s3:https://s3.example.net/a/", 0, "backups at the same URL"),
+        ("s3:https://s3.example.net/a", "s3:https://s3.example.net/a/", 1, "backups at the same URL"),
         ("s3:https://s3.example.net/a", "s3:https://s3.example.net/b", 0, ""),
         (["n1"], ["n1"], 1, "n1"),
     ],
 )
-def test_validate_names_a_shared_repository(tmp_path, monkeypatch, prod, staging, code, said) -> None:
+def test_validate_refuses_a_shared_repository(tmp_path, monkeypatch, prod, staging, code, said) -> None:
     monkeypatch.delenv("METALSWARM_SEED", raising=False)
     monkeypatch.delenv("METALSWARM_SEED_FILE", raising=False)
     write_inventory(tmp_path)
@@ -103,3 +106,54 @@ def test_validate_names_a_shared_repository(tmp_path, monkeypatch, prod, staging
     done = CliRunner().invoke(validate, ["--root", str(tmp_path)])
     assert done.exit_code == code, done.output
     assert said in done.stderr if said else not done.stderr
+
+
+@pytest.fixture
+def update_beside_staging(tmp_path, monkeypatch):
+    """A function that compares an update of prod with a stack that runs with the seed A. It returns the warnings."""
+    warnings: list[str] = []
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(other_stacks, "RUN", SimpleNamespace(stack="prod"))
+    monkeypatch.setattr(other_stacks, "_read_quickly", lambda stack: [running("staging", A)])
+
+    def update(seeds=(A,), keep="", edit=lambda fleet: fleet) -> str:
+        config, say = {KEEP_SEED: keep}, lambda subject, line: warnings.append(line)
+        monkeypatch.setattr(
+            other_stacks, "process", SimpleNamespace(setting=config.get, seeds=lambda: seeds, say_once=say)
+        )
+        last = small_fleet(tmp_path, document())
+        other_stacks.compare_with_other_stacks(last, replace(edit(last), seed_number=len(seeds)))
+        return "\n".join(warnings)
+
+    return update
+
+
+def test_a_running_stack_with_the_seed_of_another_is_refused_until_it_rotates(update_beside_staging) -> None:
+    with pytest.raises(PlanRefused, match="rotate the seed of prod"):
+        update_beside_staging()
+    said = update_beside_staging(seeds=(A, B))
+    assert "rotate the seed of staging" in said
+    assert "rotate the seed of prod" not in said
+
+
+def with_host(**changes):
+    return lambda fleet: replace(fleet, hosts={**fleet.hosts, "n2": replace(fleet.hosts["n2"], **changes)})
+
+
+def without_host(fleet):
+    return replace(fleet, hosts={name: host for name, host in fleet.hosts.items() if name != "n2"})
+
+
+@pytest.mark.parametrize("repair", [with_host(hold="dead", evict=True), with_host(generation=9), without_host])
+def test_a_shared_seed_does_not_block_the_repair_of_a_host(update_beside_staging, repair) -> None:
+    assert "rotate the seed of prod" in update_beside_staging(edit=repair)
+
+
+def test_either_stack_may_share_the_seed_on_purpose(update_beside_staging, tmp_path) -> None:
+    assert update_beside_staging(keep="prod") == ""
+    file = tmp_path / "Pulumi.staging.yaml"
+    file.write_text(yaml.safe_dump({"config": {KEEP_SEED: "prod"}}))
+    with pytest.raises(PlanRefused):
+        update_beside_staging()
+    file.write_text(yaml.safe_dump({"config": {KEEP_SEED: "staging"}}))
+    assert "rotate the seed of prod" in update_beside_staging()

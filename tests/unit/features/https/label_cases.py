@@ -44,6 +44,10 @@ REFUSED: dict[str, tuple[list[Labels], str]] = {
         [site("a"), site("b", "", "services.a.loadbalancer.sticky.cookie=true", service="a")],
         "is also a Traefik service of service a_web, with other settings",
     ),
+    "a router without the switch": (
+        [{label: value for label, value in site("a").items() if label != "traefik.enable"}],
+        'allowed: `traefik.enable: "true"` beside them',
+    ),
 }
 
 # Traefik rejects the router `a` of each, unless something outside of the stacks defines the name.
@@ -52,10 +56,6 @@ UNDEFINED: dict[str, tuple[list[Labels], str]] = {
     "a middleware in another case": ([site("a", "", ".middlewares=Zip", ZIP)], "needs the middleware Zip"),
     "a middleware of a file": ([site("a", "", ".middlewares=zip@file", ZIP)], "needs the middleware zip@file"),
     "a service of nobody": ([site("a", "", ".service=b")], "needs the service b"),
-    "a router without the switch": (
-        [{label: value for label, value in site("a").items() if label != "traefik.enable"}],
-        'Add `traefik.enable: "true"`',
-    ),
 }
 
 # Traefik accepts all routers, and `validate` has no objection.

@@ -102,12 +102,13 @@ def test_dns_and_a_wildcard_restart_nothing(tmp_path):
 
 @with_docker
 def test_port_80_may_be_closed_if_dns_validates_all_domains(tmp_path):
-    def warns(dns):
+    def is_refused(dns):
         firewall = {"admins": ["10.0.9.0/24"], "ports": {80: "admins"}}
-        notes = prepare(tmp_path, domain(), TOKEN, https=HTTPS | {"dns": dns}, firewall=firewall).notes
-        return any("restricts port 80" in note for note in notes)
+        https = {"email": "ops@shop.org", "dns": dns}
+        harms = prepare(tmp_path, domain("shop.org:80"), TOKEN, https=https, firewall=firewall).harms
+        return any("restricts port 80" in harm for harm in harms)
 
-    assert [warns(DNS), warns(DNS | {"zones": ["other.test"]})] == [False, True]
+    assert [is_refused(DNS), is_refused(DNS | {"zones": ["other.test"]})] == [False, True]
 
 
 def follow(root, advice):

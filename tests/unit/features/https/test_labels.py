@@ -49,7 +49,9 @@ def prepare(tmp_path):
 @pytest.fixture
 def warnings(prepare):
     def of(*stacks, **https):
-        return "\n".join(note for note in prepare(*stacks, **https).notes if ": warning: " in note)
+        prepared = prepare(*stacks, **https)
+        prepared.refuse_harms()
+        return "\n".join(note for note in prepared.notes if ": warning: " in note)
 
     return of
 
@@ -58,7 +60,7 @@ def warnings(prepare):
 def refusal(prepare):
     def of(*stacks, **https):
         with pytest.raises(SettingsError) as refused:
-            prepare(*stacks, **https)
+            prepare(*stacks, **https).refuse_harms()
         return "\n".join(refused.value.problems)
 
     return of
@@ -96,54 +98,68 @@ def test_a_staging_site_cannot_take_requests_of_the_live_site(refusal):
     )
 
 
-def test_two_sites_of_one_stack_that_share_a_traefik_service_get_a_warning(warnings):
+def test_two_sites_of_one_stack_cannot_share_a_traefik_service(refusal):
     services = web(site("shop", service="app")) | {"api": web(site("api", service="app"))["web"]}
-    assert "gets a share of the requests for service a_" in warnings(services)
+    assert "so each would get a share of the other's requests; allowed: a name of its own" in refusal(services)
 
 
-def test_two_versions_of_one_site_may_share_their_names(warnings):
+def test_two_versions_of_one_site_may_share_their_names_only_in_one_stack(warnings, refusal):
     shop = web(site("shop"))
     assert warnings(shop | {"canary": shop["web"]}) == ""
-    assert "service b_web gets a share of the requests for service a_web" in warnings(shop, shop)
+    assert "is also a Traefik service of service a_web, so each would get a share" in refusal(shop, shop)
     assert warnings(shop, web(site("shop", "Host(`next.test`)"), replicas=0)) == ""
 
 
-def test_a_domain_in_the_rule_of_another_stack_gets_a_warning(warnings):
-    assert warnings(web(DOMAIN), web(site("b", "Host(`b.test`) || Host(`ONE.test`)"))) == (
-        "b: warning: one.test is a domain of both service a_web and service b_web, and only one of them gets its "
-        "requests. Remove it from the other"
+def test_a_domain_in_the_rule_of_another_stack_is_refused(refusal):
+    assert refusal(web(DOMAIN), web(site("b", "Host(`b.test`) || Host(`ONE.test`)"))) == (
+        "b.yml: line 1: services.web.deploy.labels.traefik.http.routers.b = one.test: is also a domain of service "
+        "a_web, and only one of the two would get its requests; allowed: each domain once; or a path or a `priority` "
+        "in one of the two routers"
     )
 
 
 @pytest.mark.parametrize(
-    ("labels", "missing"),
+    ("labels", "domains"),
     [
         (site("a", "host(`l.test`)"), "l.test"),
-        (site("a", "Host(`a.test`,`b.test`)", ".rulesyntax=v2"), "b.test"),
-        (site("a", "HostRegexp(`.+`)", ".tls.domains[0].main=x.test", ".tls.domains[0].sans=y.test"), "x.test, y.test"),
+        (site("a", "Host(`a.test`,`b.test`)", ".rulesyntax=v2"), "a.test,b.test"),
+        (site("a", "HostRegexp(`.+`)", ".tls.domains[0].main=x.test", ".tls.domains[0].sans=y.test"), "x.test,y.test"),
         (TCP | {"traefik.tcp.routers.a.tls": "true"}, "db.test"),
+        (TCP | {"traefik.tcp.routers.a.tls.passthrough": "true"}, ""),
+        (site("a", "", ".entrypoints=web"), ""),
     ],
 )
-def test_a_domain_without_a_certificate_is_named_until_the_label_lists_it(warnings, labels, missing):
-    assert f"the router a of web gets no certificate for {missing}. List" in warnings(web(labels))
-    assert warnings(web(labels | {"metalswarm.certificates": f"a.test, {missing}"})) == ""
+def test_each_domain_for_which_the_proxy_ends_tls_gets_a_certificate(prepare, warnings, labels, domains):
+    assert prepare(web(labels)).normal["a"]["services"]["web"]["deploy"]["labels"]["metalswarm.certificates"] == domains
+    assert warnings(web(labels)) == ""
 
 
-def test_a_pattern_of_domains_needs_the_label_or_an_own_certificate(warnings, tmp_path):
-    pattern = web(site("a", r"HostRegexp(`^.+\.a\.test`)"))
-    assert "gets no certificate, because its rule names no domain" in warnings(pattern)
+def test_a_domain_that_the_users_own_list_omits_is_named(warnings):
+    labels = site("a", "Host(`a.test`) || Host(`b.test`)") | {"metalswarm.certificates": "a.test"}
+    assert "the router a of web gets no certificate for b.test. List" in warnings(web(labels))
+
+
+def test_a_pattern_of_domains_needs_the_label_or_an_own_certificate(warnings, refusal, tmp_path):
+    labels = site("a", r"HostRegexp(`^.+\.a\.test`)")
+    assert "a.rule: names no domain, so the router gets no certificate" in refusal(web(labels))
+    assert warnings(web(labels | {"metalswarm.certificates": "www.a.test"})) == ""
     key = self_signed(tmp_path, "own", "DNS:*.a.test")[1].read_text()
-    assert warnings(pattern, key=key, certificates=[{"file": "own.pem", "key": "own"}]) == ""
+    assert warnings(web(labels), key=key, certificates=[{"file": "own.pem", "key": "own"}]) == ""
     assert warnings(web(site("a", "PathPrefix(`/host`)"))) == ""
 
 
-def test_a_rule_on_the_container_gets_a_warning_unless_traefik_is_switched_off(warnings):
+def test_a_rule_on_the_container_is_refused_unless_traefik_is_switched_off(warnings, refusal):
     labels = site("a")
     rule = {"traefik.http.routers.a.rule": labels.pop("traefik.http.routers.a.rule")}
-    assert warnings(web(labels, labels=rule)).endswith("Move them from `labels` to `deploy.labels`")
-    assert warnings(web({}, labels=rule)).endswith('to `deploy.labels`, with `traefik.enable: "true"`')
+    assert "allowed: the same labels in `deploy.labels`; or" in refusal(web(labels, labels=rule))
+    assert 'in `deploy.labels`, with `traefik.enable: "true"`' in refusal(web({}, labels=rule))
     assert warnings(web(labels | rule, labels=rule)) == ""
     assert warnings(web({}, labels=rule | {"traefik.enable": "false"})) == ""
+    assert warnings(web({"traefik.enable": "false"}, labels=rule | {"traefik.enable": "true"})) == ""
+
+
+def test_a_router_may_be_switched_off(warnings):
+    assert warnings(web(site("a") | {"traefik.enable": "false"})) == ""
 
 
 def test_a_service_on_a_port_of_the_proxy_is_told_what_replaces_the_port(refusal):
@@ -171,8 +187,9 @@ def test_an_example_address_is_refused_only_if_lets_encrypt_would_get_it(warning
     ("tag", "is_old"),
     [("v3.3", True), ("3.6.0", True), ("v3.6", False), ("v3.6.1", False), ("v3", False), ("a", False)],
 )
-def test_a_traefik_that_fails_with_a_current_engine_gets_a_warning(warnings, tag, is_old):
-    assert ("finds no service on Docker Engine 29" in warnings(image=f"registry.test:5000/traefik:{tag}")) == is_old
+def test_a_traefik_that_fails_with_a_current_engine_is_refused(prepare, tag, is_old):
+    harms = prepare(image=f"registry.test:5000/traefik:{tag}").harms
+    assert ["finds no service on Docker Engine 29" in harm for harm in harms] == [True] * is_old
 
 
 def test_traefik_2_is_refused(refusal):
@@ -191,9 +208,33 @@ def test_an_entry_point_for_visitors_needs_its_port_and_one_for_metrics_stays_cl
     assert [f"{port['published']}/{port['protocol']}" for port in ports] == ["80/tcp", "443/tcp", "5432/tcp", "443/udp"]
 
 
-def test_an_allow_list_that_admits_all_visitors_with_ipv6_gets_a_warning(warnings):
-    def allowing(ranges):
-        return warnings(web(site("a", "", ".middlewares=own", f"middlewares.own.ipallowlist.sourcerange={ranges}")))
+def allowing(ranges, *more):
+    return web(site("a", "", ".middlewares=own", f"middlewares.own.ipallowlist.sourcerange={ranges}", *more))
 
-    assert "172.16.0.0/12 in the middleware own admits every visitor" in allowing("10.0.0.0/8, 172.16.0.0/12")
-    assert allowing("10.0.0.0/8, 172.16.0.0/16, fd00::/8") == ""
+
+def test_an_allow_list_that_admits_all_visitors_with_ipv6_is_refused_with_the_ranges_that_do_not(warnings, refusal):
+    rest = "172.16.0.0/15,172.19.0.0/16,172.20.0.0/14,172.24.0.0/13"
+    assert refusal(allowing("10.0.0.0/8, 172.16.0.0/12")).endswith(
+        "own.ipallowlist.sourcerange = 172.16.0.0/12: admits every visitor who reaches a manager by IPv6, because "
+        f"Docker relays them from 172.18.0.1; allowed: {rest} in its place"
+    )
+    assert warnings(allowing(f"10.0.0.0/8, {rest}, fd00::/8")) == ""
+    assert warnings(allowing("0.0.0.0/0")) == ""
+    assert refusal(allowing("172.18.0.1")).endswith("allowed: the other ranges without this one")
+
+
+def test_an_allow_list_is_safe_only_if_it_reads_the_address_from_a_header(warnings, refusal):
+    strategy = "middlewares.own.ipallowlist.ipstrategy"
+    assert warnings(allowing("172.16.0.0/12", f"{strategy}.depth=1")) == ""
+    for option in ("depth=0", "ipv6subnet=64"):
+        assert "admits every visitor" in refusal(allowing("172.16.0.0/12", f"{strategy}.{option}"))
+
+
+def test_a_rule_and_an_entry_point_cannot_trust_all_visitors_with_ipv6_either(warnings, refusal):
+    assert "a.rule = 172.16.0.0/12: admits every" in refusal(
+        web(site("a", "Host(`a.test`) && ClientIP(`172.16.0.0/12`)"))
+    )
+    assert warnings(web(site("a", "Host(`a.test`) && !ClientIP(`172.16.0.0/12`)"))) == ""
+    option = "--entryPoints.websecure.forwardedHeaders.trustedIPs="
+    assert "believes the claimed address of every visitor" in refusal(options=[f"{option}10.0.0.0/8,172.16.0.0/12"])
+    assert warnings(options=[f"{option}10.0.0.0/8"]) == ""

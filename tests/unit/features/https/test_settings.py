@@ -112,7 +112,13 @@ def test_the_key_changes_only_stacks_with_labels(tmp_path):
     assert enabling(WEB % "init: true") == ["service https_proxy starts"]
     lines = enabling(deploy(f"labels: {{{TRAEFIK}}}"))
     assert "shop_web are replaced, 1 at a time (deploy.labels, networks)" in lines[0]
-    assert "no proxy serves the domain of web" in prepare(tmp_path, domain()).notes[0]
+
+
+@with_docker
+def test_a_domain_needs_the_proxy_unless_its_route_is_switched_off(tmp_path):
+    (harm,) = prepare(tmp_path, domain()).harms
+    assert "is served by no proxy; allowed: `clusters.blue.https.email` in the stack file" in harm
+    assert not prepare(tmp_path, deploy("labels: {metalswarm.domain: 'a.test:80', traefik.enable: 'false'}")).harms
 
 
 @with_docker
@@ -138,8 +144,9 @@ def test_an_own_certificate_needs_its_key_and_its_renewal_restarts_nothing(tmp_p
 
 
 @with_docker
-def test_a_firewall_that_keeps_lets_encrypt_out_gets_a_warning(tmp_path):
+def test_a_firewall_that_keeps_lets_encrypt_out_is_refused(tmp_path):
     firewall = {"admins": ["10.0.9.0/24"], "ports": {80: "admins"}}
-    assert (
-        "the firewall of n1 restricts port 80" in prepare(tmp_path, domain(), https=HTTPS, firewall=firewall).notes[-1]
-    )
+    https = {"email": "ops@shop.org"}
+    (harm,) = prepare(tmp_path, domain("shop.org:80"), https=https, firewall=firewall).harms
+    assert "the firewall of n1 restricts port 80; allowed: `80: all` in `firewall.ports`" in harm
+    assert not prepare(tmp_path, domain("shop.test:80"), https=https, firewall=firewall).harms, "nothing is ordered"

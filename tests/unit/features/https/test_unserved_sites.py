@@ -11,7 +11,7 @@ from tests.unit.features.https import test_labels
 from tests.unit.features.https.label_cases import DOMAIN, site
 from tests.unit.features.https.test_labels import web
 
-prepare, warnings = test_labels.prepare, test_labels.warnings
+prepare, refusal, warnings = test_labels.prepare, test_labels.refusal, test_labels.warnings
 
 
 @pytest.fixture(autouse=True)
@@ -24,10 +24,10 @@ def without_docker(monkeypatch):
 
 
 @pytest.mark.parametrize("label", ["traefik.frontend.rule", "traefik.http.router.a.rule"])
-def test_a_service_that_no_router_leads_to_gets_a_warning(warnings, label):
+def test_a_service_that_no_router_leads_to_is_refused(warnings, refusal, label):
     labels = site("a")
     labels[label] = labels.pop("traefik.http.routers.a.rule")
-    assert "no router leads to web" in warnings(web(labels))
+    assert "has no router, so the service gets no requests" in refusal(web(labels))
     assert warnings(web(labels), web(site("b", "", ".service=a@swarm"))) == ""
     assert warnings(web(labels), options=["--providers.swarm.defaultRule=Host(`a.test`)"]) == ""
 

@@ -1,0 +1,97 @@
+"""A database that keeps its data gets no new password, unless the user has set it there."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from metalswarm.compose.previews.first_start import LOGIN_FILES, ignored_passwords
+from metalswarm.errors import SettingsError
+from tests.unit.compose.projects import SEED, prepare
+from tests.unit.small_fleet import document, small_fleet
+
+pytestmark = pytest.mark.usefixtures("compose_bin")
+
+DATABASE = """
+services:
+  db:
+    image: {image}
+    environment: {{{variable}: {password}, OTHER: {other}}}
+    secrets: [word, tls]
+    volumes: [{mount}]
+secrets: {{word: {{file: word.txt}}, tls: {{file: tls.txt}}}}
+volumes: {{data: {{}}, fresh: {{}}}}
+"""
+USUAL = {"image": "postgres:17", "variable": "POSTGRES_PASSWORD", "password": "a", "other": "a", "mount": "data:/data"}
+FROM_FILE = {"variable": "POSTGRES_PASSWORD_FILE", "password": "/run/secrets/word"}
+
+
+@pytest.fixture
+def plan(tmp_path):
+    def of(word="a", tls="a", **values):
+        files = {"compose.yaml": DATABASE.format_map(USUAL | values), "word.txt": word, "tls.txt": tls}
+        return prepare(tmp_path, files).plan(SEED)
+
+    return of
+
+
+def refusal(last, now, *consents):
+    return "\n".join(ignored_passwords("blue", last, now, consents))
+
+
+def consent(last, now):
+    return re.search(r"`limits.new_passwords: \[(.+)\]`", refusal(last, now))[1]
+
+
+@pytest.mark.parametrize(
+    ("image", "variable", "command"),
+    [
+        ("postgres:17", "POSTGRES_PASSWORD", "ALTER ROLE"),
+        ("postgis/postgis:17", "POSTGRES_PASSWORD", "ALTER ROLE"),
+        ("mariadb:11", "MARIADB_ROOT_PASSWORD", "ALTER USER"),
+        ("mongo:8", "MONGO_INITDB_ROOT_PASSWORD", "db.changeUserPassword"),
+    ],
+)
+def test_a_new_password_is_refused_with_the_command_that_sets_it(plan, image, variable, command):
+    said = refusal(*(plan(image=image, variable=variable, password=word) for word in "ab"))
+    assert said.startswith(f"service shop_db would ignore its new password (environment.{variable}), because")
+    assert f"in the running database with `{command}`" in said
+
+
+def test_other_changes_need_no_consent(plan):
+    last = plan()
+    assert not refusal({}, last)
+    assert not refusal(last, plan(image="postgres:17.2", other="b", word="b"))
+    assert not refusal(last, plan(password="b", mount="fresh:/data"))
+    assert not refusal(*(plan(image="redis:8", variable="REDIS_PASSWORD", password=word) for word in "ab"))
+
+
+def test_the_volume_of_the_image_keeps_the_old_password_too(plan):
+    assert refusal(plan(mount=""), plan(mount="", password="b"))
+
+
+def test_only_the_secret_that_the_variable_names_is_a_password(plan):
+    last = plan(**FROM_FILE)
+    del last["shop"][LOGIN_FILES]  # as in the state of an earlier release
+    assert not refusal(last, plan(**FROM_FILE, tls="b"))
+    assert "its new password (secrets.word)" in refusal(last, plan(**FROM_FILE, word="b"))
+
+
+def test_a_consent_covers_one_change(plan):
+    first, second, third = (plan(password=word) for word in "abc")
+    forth, back = consent(first, second), consent(second, first)
+    assert not refusal(first, second, forth)
+    assert not refusal(first, plan(password="b", image="postgres:17.2"), forth)
+    for last, now in ((first, third), (second, third), (second, first)):
+        assert refusal(last, now, forth)
+    # Otherwise the first entry would stay, and allow the same change again.
+    assert f"`limits.new_passwords: [{back}]`" in refusal(second, first, forth, back)
+    assert list(ignored_passwords("green", first, second, [forth]))
+
+
+def test_the_settings_take_the_printed_consent_and_no_bare_name(plan, tmp_path):
+    entry = consent(plan(), plan(password="b"))
+    assert small_fleet(tmp_path, document() | {"limits": {"new_passwords": [entry]}}).limits.new_passwords == (entry,)
+    with pytest.raises(SettingsError, match="is no change of a password"):
+        small_fleet(tmp_path, document() | {"limits": {"new_passwords": ["blue/shop_db"]}})
