@@ -19,6 +19,7 @@ from metalswarm.compose.consul import untrusted_rotations
 from metalswarm.compose.previews.first_start import ignored_passwords
 from metalswarm.compose.previews.handovers import describe_handovers
 from metalswarm.compose.previews.unasked import lost_dotenvs, unasked_changes
+from metalswarm.compose.previews.volume_drivers import ignored_drivers
 from metalswarm.deployment.record import Record, plans_in, services_in, stack_of, with_consul_in
 from metalswarm.deployment.stopped import describe_retry, describe_stopped, retried_in
 from metalswarm.errors import MetalError, PlanRefused
@@ -55,9 +56,10 @@ class DockerStacksProvider(HostResource):
             *unasked_changes(last, now),
             *lost_build_files(last, now),
             *untrusted_rotations(str(news["cluster"]), last, now),
+            *ignored_passwords(str(news["cluster"]), last, now, plain(news).get("new_passwords", ())),
+            *ignored_drivers(last, now),
         )
-        passwords = ignored_passwords(str(news["cluster"]), last, now, plain(news).get("new_passwords", ()))
-        return [CheckFailure("", refusal) for refusal in (*refusals, *passwords)]
+        return [CheckFailure("", refusal) for refusal in refusals]
 
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
         from metalswarm.compose.syntax.names import HTTPS, PORTAINER

@@ -18,7 +18,7 @@ from metalswarm.components.internal.secrecy import stack_file_secrecy
 from metalswarm.errors import MetalError, PlanRefused
 from metalswarm.paths import is_file
 from metalswarm.providers.applied_settings import AppliedSettings
-from metalswarm.runtime.command.cli_process import find_cli
+from metalswarm.runtime.command.cli_process import find_cli, may_update
 from metalswarm.runtime.command.selected import for_stack
 from metalswarm.runtime.command.state_members import read_unencrypted
 from metalswarm.runtime.program.contents import update_contents
@@ -49,12 +49,15 @@ def read_settings(document: Any, secrecy: Secrecy | None = None) -> tuple[Fleet,
     owner = f"{pulumi.get_project()}/{pulumi.get_stack()}"
     try:
         _refuse_watch()
-        refuse_ignored_keys(Path(f"Pulumi.{pulumi.get_stack()}.yaml"))
-        fleet = load_fleet(document, root=Path.cwd(), owner=owner, unencrypted=partial(read_unencrypted, owner))
+        if is_update := may_update():
+            refuse_ignored_keys(Path(f"Pulumi.{pulumi.get_stack()}.yaml"))
+        mistakes: list[str] = []
+        load = partial(load_fleet, root=Path.cwd(), owner=owner, unencrypted=partial(read_unencrypted, owner))
+        fleet = load(document, warnings=mistakes if is_update else None)
         secrets = read_secrets(fleet)
         envrc = Path(".envrc").read_text(encoding="utf-8") if is_file(Path(".envrc")) else ""
         of_shell = advice(fleet, os.environ, parallel_operations(), envrc)
-        for line in (*of_shell, *warnings(fleet)):
+        for line in (*mistakes, *of_shell, *warnings(fleet)):
             pulumi.log.warn(for_stack(secrecy.masked(line), pulumi.get_stack()))
     except MetalError as error:
         raise pulumi.RunError(for_stack(secrecy.masked(str(error)), pulumi.get_stack())) from None

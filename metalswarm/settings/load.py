@@ -262,7 +262,8 @@ def load_fleet(
     :param document: the value of `metalswarm:fleet`; None or empty if the stack file has none.
     :param root: the project's folder; paths in the document are relative to it.
     :param owner: `project/stack`, with the present names.
-    :param warnings: a list to which probable mistakes are added.
+    :param warnings: a list to which probable mistakes are added. With it, settings that only an update must not
+        apply are refused too.
     :param stack: the stack's present name, if `owner` comes from the state and may have an earlier one.
     :param unencrypted: called only for a cluster with a public address and without `private_network`.
     :raises SettingsError: with every problem found.

@@ -48,7 +48,7 @@ from metalswarm.swarm.plan import LocalState, Role
 from metalswarm.swarm.record import ReachedRecord
 from metalswarm.swarm.spec import NodeSpec
 from metalswarm.swarm.state import View, observe_local, observe_view
-from metalswarm.swarm.supervision.maintain import CA_LABEL, JOIN_LABEL
+from metalswarm.swarm.supervision.maintain import CA_LABEL, revoke_restored_tokens
 from metalswarm.volumes.inspecting.unasked import possible_members
 from metalswarm.volumes.records.record import Record
 from metalswarm.wait import Deadline, Pending, wait_until
@@ -355,20 +355,21 @@ def restore_swarm(ctx: Context, cluster: str, host: str, sealed: bytes, *, ask_k
     with DockerApi(ssh) as api:
         spec = node_spec(ctx, cluster, host)
         restored = force_new(ctx, api, spec, deadline=ctx.run.deadline(limits.swarm), autolock=bool(plain))
-        if advice := revived_secrets(ctx.fleet.clusters[cluster], api.swarm()["Spec"].get("Labels") or {}):
+        if revoke_restored_tokens(api, ctx.fleet.clusters[cluster].identity, ctx.run.deadline(limits.swarm)):
+            ctx.run.progress(f"{cluster}: replaced the join tokens, because the backup is older than their rotation")
+        if advice := revived_authority(ctx.fleet.clusters[cluster], api.swarm()["Spec"].get("Labels") or {}):
             ctx.run.progress(f"warning: {advice}")
     Record(ctx, cluster, restored.swarm, (host,)).write_unasked(possible_members(ctx.fleet, cluster))
     return restored.swarm
 
 
-def revived_secrets(cluster: ClusterSpec, labels: Mapping[str, str]) -> str:
-    """Return a warning if a restored swarm with these labels has secrets from before a rotation."""
-    wanted = {CA_LABEL: cluster.identity.swarm, JOIN_LABEL: cluster.identity.join}
-    if not any(is_behind(labels.get(label), number) for label, number in wanted.items()):
+def revived_authority(cluster: ClusterSpec, labels: Mapping[str, str]) -> str:
+    """Return a warning if a restored swarm with these labels has a CA from before a rotation. That needs all nodes."""
+    if not is_behind(labels.get(CA_LABEL), cluster.identity.swarm):
         return ""
     edit = f"clusters.{cluster.name}.identity.swarm: {split_number(cluster.identity.swarm)[0] + 1}"
     return (
-        "the backup is older than the last rotation, so the old join tokens are valid again\n"
+        "the backup is older than the last rotation, so the swarm has its old CA again\n"
         f"  next: when the cluster is complete, set `{edit}` in the stack file, then run `pulumi up`"
     )
 

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from metalswarm.advice import clock_wrong, disk_read_only, lock_held
 from metalswarm.commands.doctor.certificates import certificate_findings
+from metalswarm.commands.doctor.keys import REVOKED_KEYS
 from metalswarm.commands.doctor.report import Check, Finding, HostState, Machine, SshStatus
 from metalswarm.errors import HostFault
 
@@ -111,5 +112,5 @@ def host_findings(machine: Machine, seen: HostState) -> Iterator[Finding]:
     for code, trouble in ssh.data_path.items():
         yield Finding("ssh", code, trouble.what, trouble.next_step)
     for code, trouble in ssh.warnings.items():
-        yield Finding("ssh", code, trouble.what, trouble.next_step, warning=True)
+        yield Finding("ssh", code, trouble.what, trouble.next_step, warning=code != REVOKED_KEYS)
     yield from certificate_findings(ssh.expiries)

@@ -12,7 +12,10 @@ from metalswarm.features.ssh_keys.plan import FEATURE, Authorized, Keys, by_id
 from metalswarm.settings.access import Access
 from metalswarm.ssh.session import Ssh
 
-__all__ = ["check_keys"]
+__all__ = ["REVOKED_KEYS", "check_keys"]
+
+REVOKED_KEYS = "revoked-keys"
+"""Code of the one result that is no warning, because somebody who was locked out can still log in."""
 
 
 def check_keys(ctx: Context, ssh: Ssh) -> dict[str, Trouble | None]:
@@ -31,7 +34,7 @@ def check_keys(ctx: Context, ssh: Ssh) -> dict[str, Trouble | None]:
         keys = replace(keys, recorded={})
     known = {*by_id(listed), *keys.revoked(listed), *profile_keys(ctx, access.key)}
     return {
-        "revoked-keys": _revoked(access, keys, listed),
+        REVOKED_KEYS: _revoked(access, keys, listed),
         "other-keys": _unknown(access, keys, known) if in_pool else None,
     }
 

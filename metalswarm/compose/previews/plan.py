@@ -13,6 +13,7 @@ from metalswarm.compose.deployment import IGNORED, deployment_of
 from metalswarm.compose.digest import digest_with
 from metalswarm.compose.previews.first_start import LOGIN_FILES, password_files_in
 from metalswarm.compose.previews.notes import SILENTLY
+from metalswarm.compose.previews.volume_drivers import DRIVERS, driver_of
 from metalswarm.compose.services.min_replicas import minimums_in
 from metalswarm.compose.services.stages import Dependencies
 from metalswarm.compose.services.volumes import SHARED, STAYS_WITH, consumers_in, mounts_in, without_shared_label
@@ -47,6 +48,7 @@ def plan_stack(source: Source, normal: Mapping[str, Any] | None, seed: bytes) ->
     data = list(plan.data())
     optional: dict[str, Any] = {"data": data, "awaited": sorted(Dependencies.of(source, normal).awaited_jobs)}
     optional[LOGIN_FILES] = password_files_in(source.name, normal)
+    optional[DRIVERS] = plan.drivers()
     optional["minimums"] = minimums_in(source.name, normal)
     optional["built"] = [source.masked(build.describe(source.builder)) for build in source.builds]
     given = {key: value for key, value in optional.items() if value}
@@ -79,6 +81,10 @@ class _Plan:
                 for kind in ("secrets", "configs")
             },
         }
+
+    def drivers(self) -> dict[str, str]:
+        volumes = self._own("volumes", self._normal.get("volumes") or {})
+        return {name: self._digest(f"{name}.driver", driver) for name, entry in volumes if (driver := driver_of(entry))}
 
     def data(self) -> Iterator[dict[str, Any]]:
         for one in consumers_in(self._stack, self._normal):

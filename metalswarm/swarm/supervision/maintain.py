@@ -12,6 +12,7 @@ from metalswarm.context import Context
 from metalswarm.docker.api import PASSING_ERRORS, DockerApi, EngineRefused
 from metalswarm.errors import ClusterError
 from metalswarm.locks import cluster_lock
+from metalswarm.settings.sections.swarm import Identity
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.supervision.durations import (
     own_update_seconds,
@@ -23,7 +24,7 @@ from metalswarm.swarm.tasks.placement import LABEL, Service, gaining
 from metalswarm.swarm.tasks.service_state import STOPPED
 from metalswarm.wait import Deadline, Pending, wait_until
 
-__all__ = ["CA_LABEL", "JOIN_LABEL", "authority_left", "rebalance", "rotate_swarm"]
+__all__ = ["CA_LABEL", "JOIN_LABEL", "authority_left", "rebalance", "revoke_restored_tokens", "rotate_swarm"]
 
 
 # Labels of the swarm. They are written in the same request as the rotation, so each number rotates exactly once.
@@ -62,21 +63,41 @@ def _update(
 ) -> None:
     def probe(api: DockerApi) -> bool | Pending:
         swarm = api.swarm()
-        spec = swarm["Spec"]
-        labels = dict(spec.get("Labels") or {})
-        if not is_behind(labels.get(label), wanted):
+        if not is_behind((swarm["Spec"].get("Labels") or {}).get(label), wanted):
             return True
-        labels[label] = str(wanted)
-        try:
-            api.swarm_update(int(swarm["Version"]["Index"]), {**change(spec), "Labels": labels}, rotate_tokens=tokens)
-        except EngineRefused as error:
-            if error.is_outdated:
-                return Pending("the swarm was changed at the same time")
-            raise
+        result = _rotate(api, swarm, change(swarm["Spec"]), {label: str(wanted)}, tokens=tokens)
+        if isinstance(result, Pending):
+            return result
         ctx.run.progress(f"{cluster}: rotated {'the join tokens' if tokens else 'the CA'} of the swarm")
         return True
 
     _ask(ctx, cluster, "the swarm accepts the rotation", probe, deadline)
+
+
+def revoke_restored_tokens(api: DockerApi, identity: Identity, deadline: Deadline) -> bool:
+    """Replace the join tokens of a restored swarm if a rotation has revoked them. Return True if it has."""
+
+    def probe() -> bool | Pending:
+        swarm = api.swarm()
+        return _rotate(api, swarm, swarm["Spec"], {JOIN_LABEL: str(identity.join)}, tokens=True)
+
+    labels = api.swarm()["Spec"].get("Labels") or {}
+    if not (is_behind(labels.get(JOIN_LABEL), identity.join) or is_behind(labels.get(CA_LABEL), identity.swarm)):
+        return False
+    return wait_until("the swarm accepts new join tokens", probe, deadline=deadline, passing=PASSING_ERRORS)
+
+
+def _rotate(
+    api: DockerApi, swarm: Mapping[str, Any], spec: Mapping[str, Any], numbers: Mapping[str, str], *, tokens: bool
+) -> bool | Pending:
+    labels = {**(spec.get("Labels") or {}), **numbers}
+    try:
+        api.swarm_update(int(swarm["Version"]["Index"]), {**spec, "Labels": labels}, rotate_tokens=tokens)
+    except EngineRefused as error:
+        if error.is_outdated:
+            return Pending("the swarm was changed at the same time")
+        raise
+    return True
 
 
 def _forced(spec: Mapping[str, Any]) -> Mapping[str, Any]:

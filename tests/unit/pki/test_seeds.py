@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import base64
 from datetime import UTC, datetime
+from unittest.mock import Mock
 
 import pytest
 
-from metalswarm.commands.cluster_backup.recover import revived_secrets
+from metalswarm.commands.cluster_backup.recover import revived_authority
 from metalswarm.consul.plan import candidates, lowered, raised
 from metalswarm.docker.access import api_access
 from metalswarm.errors import SettingsError
@@ -17,6 +18,8 @@ from metalswarm.pki.secrets import ClusterSecrets
 from metalswarm.settings.secrets.credentials import Credentials, secret_names
 from metalswarm.settings.secrets.seeds import rotation_number
 from metalswarm.settings.spec import Identity
+from metalswarm.swarm.supervision.maintain import revoke_restored_tokens
+from metalswarm.wait import Run
 from tests.unit.small_fleet import document, small_fleet
 
 A, B, C = (bytes([value]) * 32 for value in (1, 2, 3))
@@ -71,5 +74,18 @@ def test_a_wrong_seed_is_refused_before_any_change(fleet, second, said):
 
 def test_a_restored_swarm_from_before_the_rotation_names_the_edit(fleet):
     cluster = fleet.clusters["blue"]
-    assert "set `clusters.blue.identity.swarm: 2`" in revived_secrets(cluster, {})
-    assert not revived_secrets(cluster, dict.fromkeys(("metalswarm.ca", "metalswarm.join"), str(SECOND)))
+    assert "set `clusters.blue.identity.swarm: 2`" in revived_authority(cluster, {})
+    assert not revived_authority(cluster, dict.fromkeys(("metalswarm.ca", "metalswarm.join"), str(SECOND)))
+
+
+@pytest.mark.parametrize(
+    "rotated", [(), ("metalswarm.ca",), ("metalswarm.join",), ("metalswarm.ca", "metalswarm.join")]
+)
+def test_a_restored_swarm_gets_new_join_tokens_unless_its_backup_has_all_rotations(fleet, rotated):
+    labels = dict.fromkeys(rotated, str(SECOND)) | {"own": "kept"}
+    api = Mock(**{"swarm.return_value": {"Version": {"Index": 7}, "Spec": {"Name": "default", "Labels": labels}}})
+    is_revoked = revoke_restored_tokens(api, fleet.clusters["blue"].identity, Run().deadline(5))
+    assert is_revoked == api.swarm_update.called == (len(rotated) < 2)
+    if is_revoked:
+        spec = {"Name": "default", "Labels": labels | {"metalswarm.join": str(SECOND)}}
+        api.swarm_update.assert_called_once_with(7, spec, rotate_tokens=True)

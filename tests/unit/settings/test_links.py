@@ -11,6 +11,7 @@ from metalswarm.host.hardware import Nic
 from metalswarm.host.network_plan import choose_cards, network_document
 from metalswarm.settings.checking.networks import network_conflicts
 from metalswarm.settings.codec import encode
+from metalswarm.settings.load import load_stack_file
 from metalswarm.settings.validate import validate_files
 from tests.lab.scenario import patched
 from tests.unit import previewing
@@ -147,13 +148,18 @@ def test_a_link_may_take_the_cards_that_a_narrower_selector_leaves(tmp_path, fir
     assert fleet(tmp_path, network={"nics": first, "links": {"a": BACK | {"nics": second}}}).hosts["n1"].network.links
 
 
-def warnings(root, network, edit):
+def validated(root, network, edit):
     boot = {"host": "here", "interface": "eth0", "subnet": "10.0.0.0/24"}
     pools = {"core": {"system": "debian-13", "network": network}, "spare": {"system": "debian-13"}}
     wanted = patched(patched(document(), {"boot": boot, "pools": pools}), edit)
     write_inventory(root, n2={"address": "10.0.0.70"})
     (root / "Pulumi.prod.yaml").write_text(yaml.safe_dump({"config": {"metalswarm:fleet": wanted}}))
     (checked,), _ = validate_files([root / "Pulumi.prod.yaml"])
+    return checked
+
+
+def warnings(root, network, edit):
+    checked = validated(root, network, edit)
     assert checked.error is None
     return checked.says.split("\n  warning: ")[1:]
 
@@ -168,12 +174,10 @@ SECOND_POOL = {"pools": {"engines": {"purpose": "swarm", "cluster": "blue", "sys
         ({"prefix": 24}, {}, "network.dns: is missing"),
         (ON_BRIDGE, {}, "links.a.subnet = 172.17.5.0/24: overlaps Docker's bridge docker0 (172.17.0.0/16)"),
         ({"vlans": {"a": VLAN | {"subnet": "172.18.0.0/24"}}}, {}, "docker_gwbridge (172.18.0.0/16)"),
-        ({"links": {"a": BACK}}, {"docker": {"daemon": {"bip": "10.5.0.254/16"}}}, "their routes conflict"),
         ({"vlans": {"a": PUBLIC}}, {}, "too small for the host number 70 of n2, which gets 203.0.113.6"),
         ({"vlans": {"swarm": VLAN}}, swarm(interface="swram"), "unless you create it; allowed: swarm, the name of"),
         ({"vlans": {"swarm": VLAN}}, swarm(interface="bond1"), "interface = bond1: is not created by pool core"),
         ({"vlans": {"swarm": VLAN}}, swarm(interface="swarm") | SECOND_POOL, "is not created by pool engines"),
-        ({"bond": "lacp"}, swarm(interface="eno1"), "whose cards are all in bond0; allowed: bond0"),
         (
             {"links": {"a": {"subnet": "10.0.0.0/24", "addresses": {"n1": "10.0.0.201", "n2": "10.0.0.202"}}}},
             {"boot": {"subnet": None}},
@@ -184,6 +188,19 @@ SECOND_POOL = {"pools": {"engines": {"purpose": "swarm", "cluster": "blue", "sys
 def test_a_probable_mistake_is_valid_with_a_warning(tmp_path, network, edit, said):
     (warning,) = warnings(tmp_path, network, edit)
     assert said in warning
+
+
+@pytest.mark.parametrize(
+    ("network", "edit", "said"),
+    [
+        ({"links": {"a": BACK}}, {"docker": {"daemon": {"bip": "10.5.0.254/16"}}}, "their routes conflict"),
+        ({"bond": "lacp"}, swarm(interface="eno1"), "whose cards are all in bond0; allowed: bond0"),
+        ({"vlan": 10}, swarm(interface="eno1"), "has no address in pool core, which has `vlan`"),
+    ],
+)
+def test_a_certain_mistake_is_refused_but_commands_still_read_the_settings(tmp_path, network, edit, said):
+    assert said in str(validated(tmp_path, network, edit).error)
+    assert load_stack_file(tmp_path / "Pulumi.prod.yaml", root=tmp_path, owner="shop/prod").hosts
 
 
 @pytest.mark.parametrize(
