@@ -25,6 +25,10 @@ HISTORIES = {
         "start large 0; off n3; lose-state; reinstall n2; up",
         "n2: its disks are erased",
     ),
+    "a lost state does not let one update erase a majority of the managers": (
+        "start large 1; lose-state; reinstall n1; reinstall n2; reinstall n3; up",
+        "is not reinstalled, because it is still a manager of blue",
+    ),
     "a restored swarm mounts a former volume on another host": (
         "start small 7504; release 0.2; rename-volume a; avoid a; up refresh; restore; stateless @a",
         "gives the services the volumes of their Compose files",

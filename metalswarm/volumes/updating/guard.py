@@ -13,6 +13,7 @@ from metalswarm.machine.observe import is_off
 from metalswarm.settings.access import Access
 from metalswarm.settings.spec import PowerState
 from metalswarm.swarm.managers import ReachableManagers, any_manager
+from metalswarm.swarm.membership.erased_voters import ErasedVoters
 from metalswarm.swarm.state import observe_view
 from metalswarm.volumes.decisions.doubts import Doubt
 from metalswarm.volumes.decisions.plan import released
@@ -200,7 +201,9 @@ def before_erase(ctx: Context, host: str, access: Access | None) -> None:
     refuse(ctx, erased_data(ctx, host, access, _answers(ctx, swarms)))
     for cluster, (swarm, seen) in swarms.items():
         if seen.node_of(host):  # it has not left, so Swarm will start its tasks elsewhere
-            _await_spare_vote(Record(ctx, cluster, swarm), host)
+            record = Record(ctx, cluster, swarm)
+            _await_spare_vote(record, host)
+            ctx.shared(ErasedVoters).admit(ctx.fleet.clusters[cluster], record.ask(observe_view), host)
             before_drain(ctx, cluster, host, swarm)
 
 
