@@ -155,7 +155,7 @@ def test_docker_hosts_of_an_earlier_release_keep_their_seed_and_mark_it(tmp_path
     prod.up().expect()
     prod.checkpoint.write_text(prod.checkpoint.read_text().replace('"seed_mark"', '"unknown_to_release_0_5"'))
     staging = copy_of(prod, cluster="")
-    assert "--stack prod --new-seed" not in metalswarm(prod, "validate")
+    assert "--stack prod --new-seed" not in metalswarm(prod, "validate", code=1)
     assert "already have keys" in metalswarm(prod, "init", "--stack", "prod", "--new-seed", code=1)
     prod.up().expect()
     assert "is also a seed of prod" in staging.preview().expect(ok=False).output
