@@ -13,6 +13,8 @@ RELEASE = "release"
 
 # Like 0.5.0.post1954+g0ae1c1bdc, with the number of commits and the commit.
 _VERSION = re.compile(r"(?P<release>\d+(?:\.\d+)*)(?:\.post(?P<commits>\d+))?[^+]*(?:\+g(?P<commit>[0-9a-f]{7}))?")
+# This code has more commits before it. A lower number comes from a shallow clone, or from an archive without history.
+_FEWEST_COMMITS = 2376
 
 
 @cache
@@ -63,7 +65,8 @@ def _is_newer(written: str, running: str) -> bool:
     # A shallow clone counts fewer commits for the same one.
     if not (first and second) or (first["commit"] and first["commit"] == second["commit"]):
         return False
-    return _order(first) > _order(second)
+    (release, commits), (own_release, own_commits) = _order(first), _order(second)
+    return release > own_release or (release == own_release and commits > own_commits >= _FEWEST_COMMITS)
 
 
 def _order(parts: re.Match[str]) -> tuple[list[int], int]:

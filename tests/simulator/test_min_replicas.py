@@ -314,8 +314,9 @@ def test_two_hosts_that_are_needed_do_not_wait_for_each_others_return(start, see
     user.play("remove-stack a")
     user.simulation.stacks["data"] = {"services": {}}
     for name, hosts in (("left", ("n1", "n2")), ("right", ("n3", "n4"))):
-        deploy = replicated(f"node.labels.side == {name}")["services"]["pg"]["deploy"]
-        user.simulation.stacks["data"]["services"][name] = {"image": "queue:1", "deploy": deploy}
+        pg = replicated(f"node.labels.side == {name}")["services"]["pg"]
+        queue = {"image": "queue:1", "healthcheck": pg["healthcheck"], "deploy": pg["deploy"]}
+        user.simulation.stacks["data"]["services"][name] = queue
         user.simulation.fleet["hosts"] |= {host: {"labels": {"side": name}} for host in hosts}
     user.succeeds("up")
     began = user.world.clock.now

@@ -1,4 +1,4 @@
-"""What the files of a project's stacks tell without their passphrases."""
+"""Facts from the files of a project's stacks, which need no passphrase."""
 
 from __future__ import annotations
 

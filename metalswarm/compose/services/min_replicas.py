@@ -68,7 +68,7 @@ def _check_order(service: CheckedService, key: str, mounts: list[Mount]) -> None
 
 
 def _check_health(service: CheckedService) -> None:
-    """The image's own check does not count, because nothing tells before the release whether it has one."""
+    """Require a check in the file, because nothing tells before the release whether the image has one."""
     check = service.settings.get("healthcheck") or {}
     if check.get("disable") or check.get("test") in (None, [], ["NONE"]):
         what = f"is missing or disabled, so {MIN_REPLICAS} would count a replica that has not caught up"

@@ -141,7 +141,7 @@ def _missing_certificates(service: CheckedService, router: Definition, certified
 
 
 def _has_wildcard(certified: Collection[str]) -> bool:
-    """The wildcard of another service may cover a pattern."""
+    """Return True if some service has a wildcard, which may cover a pattern."""
     return any(map(is_wildcard, certified))
 
 

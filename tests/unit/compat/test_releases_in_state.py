@@ -12,16 +12,23 @@ from metalswarm.project.stack import Stack
     ("written", "is_refused"),
     [
         ("0.10.0", True),
-        ("0.6.0.post1000+g1111111aa", True),
-        ("0.6.0.post1000+g2222222b", False),
+        ("0.6.0.post10000+g1111111aa", True),
+        ("0.6.0.post10000+g2222222b", False),
         ("0.6.0.post99+g1111111aa", False),
-        ("0.5.0.post2000+g1111111aa", False),
+        ("0.5.0.post20000+g1111111aa", False),
         ("", False),
     ],
 )
 def test_only_a_newer_release_causes_a_refusal(monkeypatch, written, is_refused):
-    monkeypatch.setattr(releases, "this_release", lambda: "0.6.0.post200+g2222222bb.d20270102")
+    monkeypatch.setattr(releases, "this_release", lambda: "0.6.0.post3000+g2222222bb.d20270102")
     assert bool(releases.downgrade_refusal({"release": written}, "")) == is_refused
+
+
+@pytest.mark.parametrize("running", ["0.6.0", "0.6.0.post1+g2222222bb"])
+def test_a_copy_without_its_history_is_compared_only_by_its_release(monkeypatch, running):
+    monkeypatch.setattr(releases, "this_release", lambda: running)
+    assert not releases.downgrade_refusal({"release": "0.6.0.post2376+g1111111aa"}, "")
+    assert releases.downgrade_refusal({"release": "0.7.0.post2500+g1111111aa"}, "")
 
 
 @pytest.mark.parametrize(

@@ -351,7 +351,7 @@ def test_a_cluster_whose_services_are_unknown_is_not_deleted(
 def test_another_release_alone_changes_nothing_but_the_stored_release(begin) -> None:
     fleet = begin()
     inputs = checked({}, wanted(fleet))
-    made = PROVIDER.create({**inputs, "release": "99.0.0"})
-    later = checked({**inputs, "release": "99.0.0"}, wanted(fleet))
+    made = PROVIDER.create({**inputs, "release": "0.1.0"})
+    later = checked({**inputs, "release": "0.1.0"}, wanted(fleet))
     assert later["release"] == inputs["release"]
     assert not PROVIDER.diff(made.id, arriving(made.outs), later).changes

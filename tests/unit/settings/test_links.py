@@ -164,6 +164,7 @@ def warnings(root, network, edit):
     return checked.says.split("\n  warning: ")[1:]
 
 
+TAGGED = {"vlan": 10, "prefix": 24, "gateway": "10.0.0.254", "dns": ["10.0.0.53"]}
 ON_BRIDGE = {"links": {"a": {"subnet": "172.17.5.0/24"}}}
 SECOND_POOL = {"pools": {"engines": {"purpose": "swarm", "cluster": "blue", "system": "debian-13", "generation": 1}}}
 
@@ -195,7 +196,7 @@ def test_a_probable_mistake_is_valid_with_a_warning(tmp_path, network, edit, sai
     [
         ({"links": {"a": BACK}}, {"docker": {"daemon": {"bip": "10.5.0.254/16"}}}, "their routes conflict"),
         ({"bond": "lacp"}, swarm(interface="eno1"), "whose cards are all in bond0; allowed: bond0"),
-        ({"vlan": 10}, swarm(interface="eno1"), "has no address in pool core, which has `vlan`"),
+        (TAGGED, swarm(interface="eno1") | {"boot": {"subnet": None}}, "has no address in pool core, which has `vlan`"),
     ],
 )
 def test_a_certain_mistake_is_refused_but_commands_still_read_the_settings(tmp_path, network, edit, said):
