@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Any
 
 LOGIN_FILES = "login_files"
-"""Key of a stack's plan. By service, it has the keys of the secrets and configs that hold such a password."""
+"""Key of a stack's plan. By service, it has a digest of each secret and config that holds such a password."""
 
 _Settings = Mapping[str, Any]
 
@@ -41,19 +41,14 @@ _DATABASES = (
 )
 
 
-def password_files_in(stack: str, normal: _Settings) -> dict[str, list[str]]:
-    """Return the value of :data:`LOGIN_FILES`. The plan has only digests of the variables that name the files."""
-    found = {f"{stack}_{name}": [*_password_files(service)] for name, service in (normal.get("services") or {}).items()}
-    return {name: keys for name, keys in found.items() if keys}
-
-
-def _password_files(service: _Settings) -> Iterator[str]:
+def password_files(service: _Settings) -> Iterator[tuple[str, str]]:
+    """Yield kind and name of each secret or config from which a database reads its password."""
     database, environment = _database_of(service), service.get("environment") or {}
     paths = {environment.get(f"{name}_FILE") for name in database.variables} if database else set()
     for kind, directory in (("secrets", "/run/secrets"), ("configs", "/")):
         for used in service.get(kind) or ():
             if posixpath.join(directory, used.get("target") or used["source"]) in paths:
-                yield f"{kind}.{used['source']}"
+                yield kind, used["source"]
 
 
 def _database_of(service: _Settings) -> _Database | None:
@@ -100,12 +95,16 @@ def ignored_passwords(
 
 
 def _changes(cluster: str, last: _Settings, now: _Settings) -> Iterator[_NewPassword]:
-    for name, will in now.get("services", {}).items():
-        was, database = last.get("services", {}).get(name), _database_of(will)
-        if was is None or database is None or _starts_empty(name, last, now):
+    for name, settings in now.get("services", {}).items():
+        before, database = last.get("services", {}).get(name), _database_of(settings)
+        if before is None or database is None or _starts_empty(name, last, now):
             continue
+        old_files, files = (plan.get(LOGIN_FILES, {}).get(name, {}) for plan in (last, now))
+        # A service's own digest of a file also covers the way in which it is mounted. Earlier releases have only that.
+        was = {**before, **old_files}
+        will = {**settings, **{key: files[key] for key in files.keys() & old_files.keys()}}
         variables = (f"environment.{variable}{end}" for variable in database.variables for end in ("", "_FILE"))
-        given = [key for key in (*variables, *now.get(LOGIN_FILES, {}).get(name, ())) if key in will]
+        given = [key for key in (*variables, *files) if key in will]
         if keys := [key for key in given if was.get(key) != will[key]]:
             # The values are digests with the seed, so the ID tells nothing about a password.
             values = json.dumps([[key, was.get(key), will[key]] for key in keys])

@@ -11,7 +11,7 @@ from metalswarm.compose.builds.spec import withheld_paths
 from metalswarm.compose.builds.withholding import WITHHELD
 from metalswarm.compose.deployment import IGNORED, deployment_of
 from metalswarm.compose.digest import digest_with
-from metalswarm.compose.previews.first_start import LOGIN_FILES, password_files_in
+from metalswarm.compose.previews.first_start import LOGIN_FILES, password_files
 from metalswarm.compose.previews.notes import SILENTLY
 from metalswarm.compose.previews.volume_drivers import DRIVERS, driver_of
 from metalswarm.compose.services.min_replicas import minimums_in
@@ -47,7 +47,7 @@ def plan_stack(source: Source, normal: Mapping[str, Any] | None, seed: bytes) ->
     plan = _Plan(source, normal, seed)
     data = list(plan.data())
     optional: dict[str, Any] = {"data": data, "awaited": sorted(Dependencies.of(source, normal).awaited_jobs)}
-    optional[LOGIN_FILES] = password_files_in(source.name, normal)
+    optional[LOGIN_FILES] = plan.login_files()
     optional[DRIVERS] = plan.drivers()
     optional["minimums"] = minimums_in(source.name, normal)
     optional["built"] = [source.masked(build.describe(source.builder)) for build in source.builds]
@@ -81,6 +81,14 @@ class _Plan:
                 for kind in ("secrets", "configs")
             },
         }
+
+    def login_files(self) -> dict[str, dict[str, str]]:
+        found: dict[str, dict[str, str]] = {}
+        for service, settings in (self._normal.get("services") or {}).items():
+            for kind, name in password_files(settings):
+                digest = self._digest(f"{service}.{kind}.{name}", self._version(kind, name))
+                found.setdefault(f"{self._stack}_{service}", {})[f"{kind}.{name}"] = digest
+        return found
 
     def drivers(self) -> dict[str, str]:
         volumes = self._own("volumes", self._normal.get("volumes") or {})

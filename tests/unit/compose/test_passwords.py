@@ -29,9 +29,9 @@ FROM_FILE = {"variable": "POSTGRES_PASSWORD_FILE", "password": "/run/secrets/wor
 
 @pytest.fixture
 def plan(tmp_path):
-    def of(word="a", tls="a", **values):
+    def of(word="a", tls="a", stack=(), **values):
         files = {"compose.yaml": DATABASE.format_map(USUAL | values), "word.txt": word, "tls.txt": tls}
-        return prepare(tmp_path, files).plan(SEED)
+        return prepare(tmp_path, files, **dict(stack)).plan(SEED)
 
     return of
 
@@ -71,11 +71,18 @@ def test_the_volume_of_the_image_keeps_the_old_password_too(plan):
     assert refusal(plan(mount=""), plan(mount="", password="b"))
 
 
-def test_only_the_secret_that_the_variable_names_is_a_password(plan):
+@pytest.mark.parametrize("is_of_earlier_release", [False, True])
+def test_only_the_secret_that_the_variable_names_is_a_password(plan, is_of_earlier_release):
     last = plan(**FROM_FILE)
-    del last["shop"][LOGIN_FILES]  # as in the state of an earlier release
+    if is_of_earlier_release:
+        del last["shop"][LOGIN_FILES]
     assert not refusal(last, plan(**FROM_FILE, tls="b"))
     assert "its new password (secrets.word)" in refusal(last, plan(**FROM_FILE, word="b"))
+
+
+@pytest.mark.parametrize("values", [{}, FROM_FILE])
+def test_the_program_that_reads_the_files_changes_no_password(plan, values):
+    assert not refusal(*(plan(stack={"compose": compose}, **values) for compose in (False, True)))
 
 
 def test_a_consent_covers_one_change(plan):

@@ -15,7 +15,7 @@ FIRST, SECOND = (f"driver_opts: {{type: nfs, o: 'addr=10.0.0.{host}', device: ':
 
 @pytest.fixture
 def plan(tmp_path):
-    return lambda volume: prepare(tmp_path, FILE % volume).plan(SEED)
+    return lambda volume, **stack: prepare(tmp_path, FILE % volume, **stack).plan(SEED)
 
 
 @pytest.mark.parametrize(("before", "after"), [(FIRST, SECOND), (FIRST, "")])
@@ -28,6 +28,7 @@ def test_other_storage_needs_another_name(plan, before, after):
 def test_a_label_the_default_driver_and_an_upgrade_change_no_storage(plan):
     assert not list(ignored_drivers(plan(FIRST), plan(f"{FIRST}, labels: {{team: web}}")))
     assert not list(ignored_drivers(plan(""), plan("driver: local")))
+    assert not list(ignored_drivers(plan(FIRST, compose=False), plan(FIRST, compose=True)))
     released = plan(FIRST)
     del released["shop"][DRIVERS]
     assert not list(ignored_drivers(released, plan(FIRST)))
