@@ -9,6 +9,7 @@ from typing import Any
 
 from metalswarm.compose.checked import CheckedCluster, CheckedService, CheckedStack
 from metalswarm.compose.checking.conversion_checks import check_conversion
+from metalswarm.compose.checking.database_checks import check_shared_data
 from metalswarm.compose.checking.definition_checks import check_files, check_objects, check_service
 from metalswarm.compose.checking.following_checks import check_followers, warn_of_scattered
 from metalswarm.compose.checking.label_checks import check_labels
@@ -61,6 +62,7 @@ def check_stacks(
         check_conversion(service)
         check_log_options(service, fleet)
         _check_consul(service)
+        check_shared_data(service)
         notes += check_minimum(service)
         if label := _awaited_label(service):
             notes.append(f"{service.stack.name}: {service.name} runs on no host until one gets the label {label}")

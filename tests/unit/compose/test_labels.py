@@ -42,6 +42,21 @@ def test_a_misspelt_label_is_refused_with_the_right_one(tmp_path):
     ]
 
 
+@pytest.mark.parametrize(
+    ("settings", "is_refused"),
+    [
+        ("volumes: ['data:/var/lib/postgresql/data']", True),
+        ("volumes: ['data:/var/lib/mysql']", True),
+        ("volumes: ['data:/srv'], environment: {PGDATA: /srv/pg}", True),
+        ("volumes: ['data:/var/lib/postgresql/data:ro']", False),
+        ("volumes: ['data:/dumps']", False),
+    ],
+)
+def test_the_files_of_a_database_cannot_be_shared(tmp_path, settings, is_refused):
+    harms = prepare(tmp_path, db(settings) + "volumes: {data: {labels: [metalswarm.shared=true]}}").harms
+    assert ["no such label on the volume shop_data" in harm for harm in harms] == [True] * is_refused
+
+
 def test_a_scheduled_job_cannot_have_a_domain(tmp_path):
     with pytest.raises(SettingsError, match="sends requests to a job"):
         prepare(tmp_path, labelled(DOMAIN, SCHEDULE))
