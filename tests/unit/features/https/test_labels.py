@@ -39,7 +39,8 @@ def prepare(tmp_path):
         for file, services in zip(files.values(), stacks, strict=True):
             (tmp_path / file).write_text(json.dumps({"services": services}))
         wanted = document()
-        wanted["clusters"]["blue"] |= {"stacks": files, "https": {"email": "ops@shop.test", **https}}
+        as_written = {name: {"files": file, "compose": False} for name, file in files.items()}
+        wanted["clusters"]["blue"] |= {"stacks": as_written, "https": {"email": "ops@shop.test", **https}}
         fleet = small_fleet(tmp_path, wanted)
         return prepare_stacks(fleet, "blue", tmp_path, {"own": key}, normalise=normalise)
 
