@@ -208,6 +208,7 @@ class Context:
         that cannot be read.
     :ivar expected_host_key: returns the key from earlier runs for a host that this run has not pinned yet.
     :ivar revoked_keys: returns the SSH keys that the stack has revoked, as `FleetPlan` stores them.
+    :ivar complete_advice: adds the renewal to advice that asks for a used consent; also in the error of a `with` block.
     """
 
     fleet: Fleet
@@ -230,6 +231,7 @@ class Context:
     saved_members: Callable[[], Mapping[str, Any]] = field(default=dict, repr=False, compare=False, kw_only=True)
     revoked_keys: Callable[[], Mapping[str, str]] = field(default=dict, repr=False, compare=False)
     expected_host_key: Callable[[str], str | None] = field(default=lambda host: None, repr=False, compare=False)
+    complete_advice: Callable[[str], str] = field(default=str, repr=False, compare=False)
 
     @classmethod
     def open(
@@ -358,5 +360,7 @@ class Context:
     def __enter__(self) -> Context:
         return self
 
-    def __exit__(self, *exc: object) -> None:
+    def __exit__(self, kind: object, error: object, traceback: object) -> None:
+        if isinstance(error, MetalError):
+            error.next_step = self.complete_advice(error.next_step)
         self.close()

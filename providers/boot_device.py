@@ -78,11 +78,19 @@ class BootDeviceProvider(HostResource):
             if is_replaced(seen, spec):
                 process.note_replaced(str(spec["host"]))
             refused = refuse_other_metal(seen, spec)
-            if refused and not waives(spec.get("override", ()), Rule.IDENTITY):
-                raise PlanRefused(refused.reason, next_step=refused.next_step)
+            if refused and not self._waives_identity(spec):
+                raise PlanRefused(refused.reason, next_step=process.consents.explained(refused.next_step))
             if refused:
                 process.warn(f"identity overridden: {refused.reason}")
         return super().diff(id_, olds, news)
+
+    def _waives_identity(self, spec: dict[str, Any]) -> bool:
+        """The inputs keep a waiver that is used up. With `--target`, the engine may leave out the plan."""
+        if not waives(spec.get("override", ()), Rule.IDENTITY):
+            return False
+        plan = process.preview.planned()
+        fleet = plan.fleet if plan else process.ctx(str(spec["owner"])).fleet
+        return waives(fleet.overrides_of(str(spec["host"])), Rule.IDENTITY)
 
     def _refuse_lower_generation(self, owner: str, host: str, wanted: int) -> None:
         """Refuse to take back a reinstallation that a killed run has started.

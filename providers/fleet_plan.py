@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 import pulumi
 from pulumi.dynamic import CheckFailure, CheckResult, DiffResult, Resource
 
+from metalswarm.cluster.consents import carried_over
 from metalswarm.cluster.diff import plain
 from metalswarm.cluster.dissolving import (
     SwarmContents,
@@ -74,6 +75,8 @@ class FleetPlanProvider(HostResource):
         if refusal := downgrade_refusal(plain(olds or {}), wanted.fleet.limits.downgrade):
             return CheckResult(news, [CheckFailure("", refusal)])
         last = read_plan(plain(olds or {}), wanted.fleet)
+        used = process.consents.for_plan(last, wanted.written)
+        last, wanted = (replace(one, used_consents=carried_over(one.written, used)) for one in (last, wanted))
         compare_with_other_stacks(last.fleet, wanted.fleet)
         new, judgements = _judge(last, wanted)
         old = _formed(last, new, judgements)
@@ -105,6 +108,7 @@ class FleetPlanProvider(HostResource):
         refused += [CheckFailure("", reason) for feature in FEATURES for reason in feature.refusals(*fleets, again)]
         kept: dict[str, Any] = {name: news[name] for name in ("owner", "secrecy") if name in news}
         kept[RELEASE] = this_release()
+        refused = [CheckFailure("", process.consents.explained(failure.reason)) for failure in refused]
         # For policy packs, which see only the inputs.
         return CheckResult({**kept, **encode(new), **({REINSTALLS: again} if again else {})}, refused)
 
@@ -114,12 +118,15 @@ class FleetPlanProvider(HostResource):
         old = _formed(read_plan(seen, new.fleet), new, {})
         observed, texts = _observed(seen), seen.get("contents") or {}
         refuse_older_seed(old.fleet.seed_number, new.fleet.seed_number)
-        refuse_dissolving(old, new.fleet, observed, texts)
+        with process.consents.explaining():
+            refuse_dissolving(old, new.fleet, observed, texts)
         for cluster in dissolved(old.fleet, new.fleet):
             known = describe_known(old, cluster.id, observed.get(cluster.id), texts.get(cluster.id, ""))
             process.preview.note_contents(cluster.id, known)
         # The engine stores new inputs also without a change. The outputs keep the settings of the last update with one.
         changes = not is_same_plan(old, new) or lacks_mark(new.fleet, seen)
+        # This update uses the consent up, so it has to look at the volumes.
+        changes = changes or bool(new.fleet.limits.abandon)
         return DiffResult(changes=changes, replaces=[], stables=[], delete_before_replace=True)
 
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:

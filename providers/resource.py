@@ -373,7 +373,7 @@ class HostResource(ResourceProvider):
     @contextmanager
     def _operation(self, action: str, seen: dict[str, Any]) -> Iterator[None]:
         """Show other processes that this one makes changes, and log the operation."""
-        with process.stalls.operation():
+        with process.stalls.operation(), process.consents.explaining():
             process.load_clients()
             owner = str(seen["owner"])
             # Read first, because the file of a run in progress is no journal of a killed one.
@@ -454,7 +454,8 @@ def _keep_unfinished(id_: str, may_be_begun: bool, outputs: dict[str, Any] | Non
     The next run then updates or deletes it. After a failed create, only resources that affect other hosts need this.
     """
     try:
-        yield
+        with process.consents.explaining():
+            yield
     except PlanRefused:
         raise  # nothing was changed
     except Unfinished:

@@ -83,13 +83,13 @@ def observe_stack(
     :param hosts: names; default: every host in a pool.
     :param patient: wait longer for the sensors of slow BMCs.
     """
+    from metalswarm.cluster.consents import describe_consents
     from metalswarm.cluster.stored_resources import other_name
     from metalswarm.commands.status.hardware import PATIENT_SECONDS, QUICK_SECONDS
     from metalswarm.commands.status.last_update import applied_fleet
     from metalswarm.commands.status.observe import observe_fleet
     from metalswarm.project.locks import is_held_by_killed_run
     from metalswarm.project.stack import Stack, open_context, open_last_update, project_folder
-    from metalswarm.volumes.previews.announce import remind_of_limits
 
     run = begin_run()
     last = open_last_update(stack)
@@ -108,7 +108,8 @@ def observe_stack(
     found = replace(
         seen,
         stacks=seen.stacks if last.updating else tuple(_with_unfinished(seen.stacks, last)),
-        reminder=remind_of_limits(last.fleet.limits),
+        reminder=describe_consents(last.fleet.limits, ctx.fleet.limits),
+        complete_advice=ctx.complete_advice,
         # It may have begun since.
         updating=seen.updating or is_locked(last.fleet.data(project_folder()).lock),
         note=last.note,

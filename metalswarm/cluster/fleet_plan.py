@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, fields, replace
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from graphlib import CycleError, TopologicalSorter
 from typing import Any
 
+from metalswarm.cluster.consents import without_used
 from metalswarm.cluster.quorum import Judgement, Membership, Refusal, judge, membership
 from metalswarm.settings.access import is_loopback
 from metalswarm.settings.checking.networks import network_conflicts
@@ -62,6 +63,7 @@ class FleetPlan:
     :ivar registered: services that release 4067d1b registered as resources, by cluster id.
     :ivar released: clusters whose services are still these resources. Only :mod:`released_plan` sets it.
     :ivar revoked_keys: names of the SSH keys that were removed from `ssh_keys`, by a digest of the key.
+    :ivar used_consents: see :mod:`metalswarm.cluster.consents`; None in the plan of an earlier release.
     """
 
     settings: str = ""
@@ -70,6 +72,7 @@ class FleetPlan:
     registered: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     released: tuple[str, ...] = ()
     revoked_keys: Mapping[str, str] = field(default_factory=dict)
+    used_consents: Mapping[str, int] | None = None
 
     @classmethod
     def of(cls, fleet: Fleet, stacks: Mapping[str, Mapping[str, str]] | None = None) -> FleetPlan:
@@ -80,8 +83,14 @@ class FleetPlan:
         return cls(pack(fleet), {name: digests for name, digests in (stacks or {}).items() if digests})
 
     @property
-    def fleet(self) -> Fleet:
+    def written(self) -> Fleet:
+        """The settings as the user has written them."""
         return _fleet(self.settings)
+
+    @cached_property
+    def fleet(self) -> Fleet:
+        """The settings without the consents that are used up."""
+        return without_used(self.written, self.used_consents or {})
 
     def membership(self, cluster: str) -> Membership:
         """Return the membership with the installed generations, because a lower one installs nothing."""
@@ -100,9 +109,9 @@ def _fleet(settings: str) -> Fleet:
 
 def without_clusters(plan: FleetPlan, names: Collection[str]) -> FleetPlan:
     """Return the plan without these clusters and their hosts."""
-    clusters = {name: spec for name, spec in plan.fleet.clusters.items() if name not in names}
-    hosts = {name: host for name, host in plan.fleet.hosts.items() if host.cluster not in names}
-    return replace(plan, settings=pack(replace(plan.fleet, clusters=clusters, hosts=hosts)))
+    clusters = {name: spec for name, spec in plan.written.clusters.items() if name not in names}
+    hosts = {name: host for name, host in plan.written.hosts.items() if host.cluster not in names}
+    return replace(plan, settings=pack(replace(plan.written, clusters=clusters, hosts=hosts)))
 
 
 _WITHOUT_DOCKER = ("HostReady", "Power")
@@ -147,7 +156,7 @@ def is_same_plan(old: FleetPlan, new: FleetPlan) -> bool:
 
 
 def _relevant(plan: FleetPlan) -> tuple[Any, ...]:
-    fleet = plan.fleet
+    fleet = plan.written
     hosts = {
         name: (
             *(host.assignment, last_resource(fleet, host), host.on_leave, host.generation, host.fence),

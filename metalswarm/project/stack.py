@@ -7,11 +7,13 @@ import os
 import sys
 import tempfile
 from collections.abc import Mapping
-from dataclasses import dataclass, field
-from functools import cache, cached_property
+from dataclasses import dataclass, field, replace
+from functools import cache, cached_property, partial
 from pathlib import Path
 from typing import Any
 
+from metalswarm.cluster.consents import with_renewal, without_used
+from metalswarm.cluster.stored_consents import stored_consents
 from metalswarm.commands.status.last_update import (
     DeployedService,
     compared_fleet,
@@ -247,7 +249,7 @@ def _fleet(stack: Stack, config: Mapping[str, str], unencrypted: Unencrypted) ->
 
 
 def open_context(fleet: Fleet, credentials: Credentials, run: Run, stack: Stack | None = None) -> Context:
-    """Open the context of a stack, with the known host keys.
+    """Open the context of a stack, with the known host keys, and without the consents that the next update ignores.
 
     :param stack: None takes the one that owns the fleet, in the nearest project and the default organisation.
     :raises SettingsError: the data folder cannot be used.
@@ -264,8 +266,10 @@ def open_context(fleet: Fleet, credentials: Credentials, run: Run, stack: Stack 
         # A host that has just been removed from its pool still has its key in the state.
         saved = saved_host_keys(state)
         keys = records.host_keys({*fleet.hosts, *saved}, saved)
-    return Context.open(
-        fleet,
+    used = stored_consents(state)
+    opened = Context.open(
+        # The advice that ends an eviction has to name `fence` as long as the stack file has it.
+        without_used(fleet, {name: number for name, number in used.items() if not name.startswith("fence/")}),
         credentials,
         run,
         folder=stack.folder,
@@ -275,6 +279,7 @@ def open_context(fleet: Fleet, credentials: Credentials, run: Run, stack: Stack 
         revoked_keys=lambda: saved_revocations(state),
         saved_members=cache(lambda: members_in(state)),
     )
+    return replace(opened, complete_advice=partial(with_renewal, fleet=fleet, used=used))
 
 
 def _local_host_keys(fleet: Fleet, records: HostRecords, error: SettingsError) -> HostKeys:

@@ -114,6 +114,7 @@ def resolve(intent: Intent, inventory: Inventory, owner: str, unencrypted: Unenc
         folder=intent.folder,
         seed_number=intent.seed_number,
         renamed=intent.renamed,
+        blank_by_default=tuple(inventory.blank_by_default),
     )
     return with_derived(fleet)
 

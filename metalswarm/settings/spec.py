@@ -423,6 +423,7 @@ class Fleet:
     :ivar registries: profile of the login of each private registry, by its address.
     :ivar folder: path of the data folder; see :meth:`data`.
     :ivar seed_number: the seed in use. The rotation numbers of the clusters include it.
+    :ivar blank_by_default: hosts that have `blank` from the `defaults` of their inventory.
     """
 
     owner: str
@@ -440,6 +441,7 @@ class Fleet:
     folder: str = USUAL_FOLDER
     seed_number: int = 1
     renamed: Renamed | None = None
+    blank_by_default: tuple[str, ...] = ()
 
     @property
     def stack(self) -> str:

@@ -29,6 +29,7 @@ from metalswarm.host.spec import ReadySpec
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.providers.applied_settings import AppliedSettingsProvider
 from metalswarm.providers.docker_stacks import DockerStacksProvider
+from metalswarm.providers.used_consents import UsedConsentsProvider
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.provider.session import Session
 from metalswarm.runtime.provider.stack_state import read_built
@@ -40,7 +41,12 @@ from tests.simulator.world import World
 from tests.unit.previewing import PROVIDERS
 
 OWNER = "shop/dev"
-_PROVIDERS = {**PROVIDERS, "DockerStacks": DockerStacksProvider(), "AppliedSettings": AppliedSettingsProvider()}
+_PROVIDERS = {
+    **PROVIDERS,
+    "DockerStacks": DockerStacksProvider(),
+    "AppliedSettings": AppliedSettingsProvider(),
+    "UsedConsents": UsedConsentsProvider(),
+}
 
 
 @dataclass(frozen=True)
@@ -104,6 +110,7 @@ def program(fleet: Fleet, credentials: Credentials) -> dict[str, Wanted]:
         if cluster.has_stacks:
             add(f"DockerStacks {id_}", stacks_inputs(cluster, fleet, secrets[id_]), parent_id=swarm)
     add("AppliedSettings settings", {"owner": fleet.owner})
+    add("UsedConsents consents", {"owner": fleet.owner}, *found)
     return {name: replace(one, inputs=_sent(one.inputs)) for name, one in found.items()}
 
 

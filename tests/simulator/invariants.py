@@ -8,6 +8,7 @@ import re
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
+from metalswarm.actions import Verb
 from metalswarm.commands.status.report import FleetStatus
 from metalswarm.volumes.backups.backup_paths import REPOSITORY
 from metalswarm.volumes.inspecting.listing import Listing
@@ -132,7 +133,7 @@ def check_departed(simulation: Simulation, outcome: Outcome) -> None:
     members = {name for pool in simulation.fleet["pools"].values() for name in pool["hosts"]}
     if not outcome.ok:  # only some hosts may have left
         members |= {name for name in world.hosts if f"delete ConsulMember {name}" not in outcome.operations}
-    command = Command(simulation.fleet["limits"].get("abandon", ()), outcome.report.lines if outcome.report else ())
+    command = Command(simulation.consented("abandon"), outcome.report.lines if outcome.report else ())
     for name, host in world.hosts.items():
         for volume in host.volumes if name not in members else ():
             rows = host.rows(volume) & ledger.owed[volume]
@@ -167,13 +168,21 @@ def check_backups(simulation: Simulation, outcome: Outcome, before: dict[str, se
     fleet, inventory = simulation.fleet, simulation.inventory["hosts"]
     if not keepers_of(fleet):
         return
-    given_up = {*fleet["limits"].get("drop_backups", ())}
+    given_up = {*simulation.consented("drop_backups")}
     given_up |= {name for name, facts in inventory.items() if facts.get("lost")}
     given_up |= {name for name, own in fleet["hosts"].items() if own.get("hold")}
     kept = backed_up(simulation, keepers_of(fleet) if outcome.ok else inventory)
     for volume, holders in sorted(before.items()):
         if volume not in kept and (owing := holders - given_up):
             simulation.world.ledger.report("a volume loses its last backup", f"{volume} on {', '.join(sorted(owing))}")
+
+
+def check_consents(simulation: Simulation, outcome: Outcome) -> None:
+    """No update gives up a volume, or restores one, with a consent that is used up."""
+    for action in outcome.actions:
+        key = {Verb.GIVE_UP_VOLUME: "abandon", Verb.RESTORE_VOLUME: "restore"}.get(action.verb)
+        if key and not any(f"/{action.name}@" in f"{entry}@" for entry in simulation.consented(key)):
+            simulation.world.ledger.report("a used consent covers another loss", str(action))
 
 
 def incoming(simulation: Simulation) -> set[tuple[str, str]]:
@@ -204,7 +213,7 @@ def check_errors(simulation: Simulation, outcome: Outcome) -> None:
         offers = [{*re.findall(r"n\d+/\w+", one)} for one in re.findall(r"`limits\.abandon: ([^`]*)`", error.next_step)]
         if not offers or "copies" not in error.what.replace("one of its last copies", ""):
             continue
-        for entry in sorted(set.intersection(*offers) - {*simulation.fleet["limits"].get("abandon", ())}):
+        for entry in sorted(set.intersection(*offers) - {*simulation.consented("abandon")}):
             name, _, volume = entry.partition("/")
             hosts = [one for one in _answering(simulation) if DATA in one.volumes.get(volume, ())]
             own = sum(one.volumes[volume][DATA].rows for one in hosts if one.name == name)

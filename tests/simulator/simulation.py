@@ -31,6 +31,7 @@ from metalswarm.settings.spec import Fleet
 from metalswarm.volumes.inspecting.listing import Listing
 from tests.simulator import wiring
 from tests.simulator.clock import Killed
+from tests.simulator.consents import Consents
 from tests.simulator.engine import OWNER, Engine, Outcome, program
 from tests.simulator.ledger import Command
 from tests.simulator.replicated import declared_minimum
@@ -87,6 +88,7 @@ class Simulation:
         self.fleet["clusters"]["blue"]["private_network"] = False
         self.stacks: dict[str, dict[str, Any]] = {}
         self.files: dict[str, str] = {}
+        self.consents = Consents()
         self._data: dict[Path, bytes] = {}
         self._other_data: dict[Path, bytes] = {}
 
@@ -113,6 +115,10 @@ class Simulation:
         """Go to the other of two workstations, which has a data directory of its own."""
         data, self._other_data = self._other_data, read_data()
         write_data(data)
+
+    def consented(self, key: str) -> list[str]:
+        """Return the entries of a key of `limits` that no successful update has used up."""
+        return self.consents.valid(self.fleet["limits"], key)
 
     def open_stack(self) -> tuple[Fleet, Credentials]:
         """Write the files, and return what they say."""
@@ -154,7 +160,7 @@ class Simulation:
             world.log(f"preview: {line}")
         if not changes:
             return self._shown(outcome)
-        command = Command(self.fleet["limits"].get("abandon", ()), report.lines, (*report.will, *report.may))
+        command = Command(self.consented("abandon"), report.lines, (*report.will, *report.may))
         command.forced = {name for name, own in self.fleet["hosts"].items() if own.get("on_stuck") == "force"}
         known = {stored.outputs["host"] for stored in state.values() if "machine_id" in stored.outputs}
         command.minimum = declared_minimum(self.stacks)

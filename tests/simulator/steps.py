@@ -17,6 +17,7 @@ from metalswarm.errors import SettingsError
 from metalswarm.volumes.records.observe import UNASKED_LABEL
 from tests.lab.advice import advice_of, parts_of
 from tests.simulator import backups, docker, invariants, recovery, releases
+from tests.simulator.consents import Consents
 from tests.simulator.edits import WEB, EditSteps
 from tests.simulator.engine import Outcome
 from tests.simulator.hosts import DATA, MIB, Host
@@ -217,6 +218,7 @@ class Operator(EditSteps, ReplicatedSteps, SiteSteps):
 
     def lose_state(self) -> None:
         self.simulation.engine.state, self._tried = {}, {}
+        self.simulation.consents = Consents()
         self._forgotten = {entry["Spec"]["Name"] for entry in self.world.swarm.services.values()}
 
     def workstation(self) -> None:
@@ -264,6 +266,8 @@ class Operator(EditSteps, ReplicatedSteps, SiteSteps):
         if outcome.ok:
             self._note_good()
             invariants.check_success(self.simulation, outcome, unnoticed, disturbed=self.drifted)
+        invariants.check_consents(self.simulation, outcome)
+        self.simulation.consents.note_update(self.simulation.fleet["limits"], succeeded=outcome.ok)
         self.drifted |= drifted and not (refresh and outcome.ok)
 
     def stateless(self, host: str) -> None:

@@ -278,7 +278,7 @@ def test_the_engine_gets_the_resources_of_the_real_program():
         ours, real = program(fleet, credentials), registered(fleet)
     plan = real.pop("FleetPlan dev")
     assert ours.pop("FleetPlan dev").inputs == plan.inputs
-    assert ours.keys() - real.keys() == {"AppliedSettings settings"}
+    assert ours.keys() - real.keys() == {"AppliedSettings settings", "UsedConsents consents"}
     for name, one in real.items():
         assert {key: [source] for key, source in ours[name].edges.items()} == one.edges
         assert ours[name].inputs == {key: value for key, value in one.inputs.items() if key not in one.edges}

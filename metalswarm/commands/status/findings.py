@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -96,7 +96,8 @@ class Findings:
     :ivar locked: a killed run holds the lock of the stack.
     :ivar unreadable: what to do about a state that cannot be read; empty if it can.
     :ivar stack: its name, if commands must name it; empty for the selected one.
-    :ivar reminder: of consent to lose data that is still in the settings; empty without any.
+    :ivar reminder: of consents to lose data that are still in the settings; empty without any.
+    :ivar complete_advice: as in :class:`metalswarm.context.Context`.
     """
 
     hosts: dict[str, HostStatus]
@@ -114,6 +115,7 @@ class Findings:
     reminder: str = ""
     features: tuple[FeatureStatus, ...] = ()
     portainer: tuple[Problem, ...] = ()
+    complete_advice: Callable[[str], str] = field(default=str, repr=False, compare=False)
 
     @property
     def good(self) -> bool:

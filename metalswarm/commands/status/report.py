@@ -56,7 +56,7 @@ class FleetStatus(Findings):
     @property
     def next_step(self) -> str:
         """The cure of the worst cause; empty if nothing needs a repair."""
-        step = choose_next_step(self)
+        step = self.complete_advice(choose_next_step(self))
         return naming_stack(step, self.stack) if self.stack else step
 
     def to_dict(self) -> dict[str, Any]:

@@ -36,13 +36,14 @@ _DIED = (
 _WATCH = "To see what each host and stack waits for, run `metalswarm status --watch` in a second terminal."
 
 
-async def settle(owner: str) -> None:
+async def settle(owner: str) -> bool:
     """Wait until all resources are registered or have failed. Then fail with one line for each failed host.
 
     The SDK would report a skipped resource with a traceback, and would not name the hosts that have stopped.
     The program must still fail: after a success, Pulumi would delete the resources that are missing.
 
     :param owner: `project/stack`.
+    :returns: True if all resources have succeeded.
     :raises pulumi.RunError: a registration failed, or the provider process died.
     """
     exit_cleanly()  # a program of release 0.1 calls this function itself
@@ -76,7 +77,7 @@ async def settle(owner: str) -> None:
         raise pulumi.RunError(_DIED)
     others = {str(error): None for error in errors if not isinstance(error, Skipped)}
     if others and not stalled:
-        return  # the SDK reports the error with its origin, after all registrations have ended
+        return False  # the SDK reports the error with its origin, after all registrations have ended
     if stopped:
         drop_pending()
         lines = [
@@ -95,6 +96,7 @@ async def settle(owner: str) -> None:
     # The SDK ends the program when this list is empty, even if the stack's outputs are not registered yet. A dummy
     # entry prevents that.
     manager.rpcs.append(asyncio.ensure_future(asyncio.sleep(0)))
+    return True
 
 
 async def _summarise(owner: str) -> None:

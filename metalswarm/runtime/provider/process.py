@@ -22,6 +22,7 @@ from metalswarm.machine.plan import DeleteReason
 from metalswarm.machine.spec import generation_of
 from metalswarm.runtime.command import cli_process
 from metalswarm.runtime.command.selected import RUN
+from metalswarm.runtime.provider.consents import Consents
 from metalswarm.runtime.provider.presence import Presence
 from metalswarm.runtime.provider.preview import Preview
 from metalswarm.runtime.provider.replaced_inputs import ReplacedInputs
@@ -57,6 +58,7 @@ class ProviderProcess:
     def __init__(self, session: Session) -> None:
         self.session = session
         self.preview = Preview()
+        self.consents = Consents()
         self.unsaved = Unsaved(self.data, session, self.seeds)
         self.presence = Presence(session)
         self.stalls = Stalls()
@@ -153,6 +155,7 @@ class ProviderProcess:
             if self._ctx is None:
                 stack, unencrypted = RUN.stack_of(owner), partial(read_unencrypted, owner)
                 fleet = load_fleet(self.document(), root=Path.cwd(), owner=owner, stack=stack, unencrypted=unencrypted)
+                fleet = self.consents.valid(fleet)
                 run = Run(
                     cancel=self.session.cancel_event(),
                     progress=self._progress,
@@ -274,7 +277,7 @@ class ProviderProcess:
 
     def warn(self, line: str) -> None:
         """Attach a warning to the current resource."""
-        self.session.warn(line)
+        self.session.warn(self.consents.explained(line))
 
     def learn_host_key(self, host: str, key: object, *, current: bool) -> None:
         """Store the host key from the first contact, for connections that other operations make to this host.

@@ -184,12 +184,14 @@ class Inventory:
     :ivar files: the file of each host, valid or not.
     :ivar jumps: jump hosts; an invalid one is None.
     :ivar complete: every file could be read. Otherwise an unknown name may be defined in an unreadable file.
+    :ivar blank_by_default: hosts that have `blank` from `defaults`.
     """
 
     facts: dict[str, HostFacts] = field(default_factory=dict)
     files: dict[str, str] = field(default_factory=dict)
     jumps: dict[str, Jump | None] = field(default_factory=dict)
     complete: bool = True
+    blank_by_default: list[str] = field(default_factory=list)
 
 
 @dataclass(frozen=True)
@@ -212,6 +214,8 @@ def read_inventory(files: Iterable[str | Mapping[str, Any]], root: Path, problem
             facts = _resolve(name, host, part, inventory.jumps, root, problems, all_known=inventory.complete)
             if facts:
                 inventory.facts[name] = facts
+            if host.blank is None and part.defaults.blank:
+                inventory.blank_by_default.append(name)
     _refuse_repeats(inventory, problems)
     return inventory
 

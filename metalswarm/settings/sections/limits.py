@@ -50,9 +50,15 @@ def _downgrade(value: str) -> str:
     return value
 
 
+def _renewed(value: str) -> str:
+    if not re.fullmatch(r"(abandon|blank|dissolve|drop_backups|fall_back|fence|override|restore)/\S+@[1-9]\d*", value):
+        raise problem("is no consent with a number", "the entry that a refusal prints, like abandon/n4/shop_data@2")
+    return value
+
+
 @dataclass(frozen=True)
 class Limits(Setting):
-    """Limits of an update, and consents to the loss of data. Remove a consent after the update that needs it.
+    """Limits of an update, and consents to the loss of data. The first update that succeeds uses a consent up.
 
     :ivar destroy: `refuse` makes `pulumi destroy` fail before it deletes anything.
     :ivar dissolve: clusters that may be deleted with their data, after a backup; `CLUSTER/NAME` for each service,
@@ -69,6 +75,7 @@ class Limits(Setting):
         The refusal prints the ID, which stands for the old and the new password.
     :ivar downgrade: `NEWER to OLDER`, the two versions of Metalswarm, if the older may update the state of the newer.
     :ivar drop_backups: hosts whose volume backups are given up if they cannot be copied to another repository.
+    :ivar renew: `CONSENT@NUMBER` for each used consent that is given once more, as the refusal prints it.
     """
 
     destroy: DestroyRule = DestroyRule.ALLOW
@@ -82,6 +89,12 @@ class Limits(Setting):
     drop_backups: tuple[Name, ...] = ()
     new_passwords: tuple[Annotated[str, Rules(_new_password)], ...] = ()
     downgrade: Annotated[str, Rules(_downgrade)] = ""
+    renew: tuple[Annotated[str, Rules(_renewed)], ...] = ()
+
+    @property
+    def renewed(self) -> dict[str, int]:
+        """The numbers in `renew`, by the name of the consent."""
+        return {name: int(number) for name, _, number in (entry.rpartition("@") for entry in self.renew)}
 
     def restore_time(self, host: str, volume: str) -> str:
         """Return the time of the backup that may replace a volume of a host; empty without consent."""

@@ -11,11 +11,10 @@ from metalswarm.actions import Action, Line, Verb, named
 from metalswarm.compose.previews.changes import Plans, StacksUpdate
 from metalswarm.compose.services.volumes import Consumer, is_pin, pin_of
 from metalswarm.settings.codec import decode
-from metalswarm.settings.sections.limits import Limits
 from metalswarm.settings.spec import Fleet
 from metalswarm.volumes.records.known import Known
 
-__all__ = ["consumers_of", "describe_binding", "describe_limits", "describe_new_volumes", "remind_of_limits"]
+__all__ = ["consumers_of", "describe_binding", "describe_limits", "describe_new_volumes"]
 
 
 def consumers_of(plans: Plans) -> list[Consumer]:
@@ -181,34 +180,24 @@ def describe_binding(outputs: Mapping[str, Any], plans: Plans) -> Iterator[Line]
         yield Line("services are bound to the hosts that have their volumes, without a restart")
 
 
-def remind_of_limits(limits: Limits) -> str:
-    """Return the reminder of consent that is still in the settings; empty without any."""
-    if not (entries := [*limits.abandon, *limits.fall_back, *limits.restore, *limits.drop_backups]):
-        return ""
-    keys = [f"`limits.{key}`" for key in ("abandon", "fall_back", "restore", "drop_backups") if getattr(limits, key)]
-    return f"{', '.join(entries)}: remove {' and '.join(keys)} from the stack file once the update is done"
-
-
 def describe_limits(fleet: Fleet) -> Iterator[Line]:
     """Name the data that an update may give up, whatever it finds on the hosts."""
-    if volumes := {entry.partition("/")[2] for entry in (*fleet.limits.abandon, *fleet.limits.fall_back)}:
+    entries = (*fleet.limits.abandon, *fleet.limits.fall_back)
+    if volumes := {entry.partition("/")[2] for entry in entries}:
         may = [Action(Verb.GIVE_UP_VOLUME, id_, name) for id_ in fleet.clusters for name in volumes]
         yield Line(
-            f"{remind_of_limits(fleet.limits)}. Until then, this data MAY BE GIVEN UP if it is missing, differs from "
+            f"{', '.join(entries)}: with your consent, this data MAY BE GIVEN UP if it is missing, differs from "
             "another copy or cannot move, and its services then restart, empty or with another copy",
             may=[*may, *(Action(Verb.OUTAGE, id_, "*") for id_ in fleet.clusters)],
         )
     if hosts := ", ".join(fleet.limits.drop_backups):
-        yield Line(
-            f"the volume backups on {hosts} MAY BE LOST if they cannot be copied to another repository. "
-            "Remove `limits.drop_backups` from the stack file once the update is done"
-        )
+        yield Line(f"the volume backups on {hosts} MAY BE LOST if they cannot be copied to another repository")
     for entry in fleet.limits.restore:
         host, _, backup = entry.partition("/")
         name, _, time = backup.removesuffix("!").partition("@")
         yield Line(
             f"volume {name} IS RESTORED from its backup of {time} if it must leave {host} and {host} is powered off; "
-            "LATER WRITES ARE LOST. Remove `limits.restore` from the stack file once the update is done",
+            "LATER WRITES ARE LOST",
             may=[
                 Action(Verb.POWER_OFF, host),
                 *(Action(Verb.RESTORE_VOLUME, id_, name) for id_ in fleet.clusters),

@@ -1,0 +1,78 @@
+"""The consents of one run: those that the state has as used up, and those that this run uses up if it succeeds."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from typing import Any
+
+from metalswarm.cluster.consents import Used, after_success, all_given, with_renewal, without_used
+from metalswarm.cluster.fleet_plan import FleetPlan
+from metalswarm.cluster.stored_consents import pending_deletions, stored_consents, used_by_unknown_update
+from metalswarm.errors import MetalError, SettingsError
+from metalswarm.runtime.command.saved_state import read_revealed_state, read_state
+from metalswarm.settings.spec import Fleet
+
+__all__ = ["Consents"]
+
+
+class Consents:
+    """Only a run whose settings have a consent reads the state for it."""
+
+    def __init__(self) -> None:
+        self._used: Used | None = None
+        self._written: Fleet | None = None
+        self._is_planned = False
+
+    def for_plan(self, last: FleetPlan, written: Fleet) -> Used:
+        """Return the used consents when the engine checks the plan, which comes before all changes."""
+        self._written, self._is_planned = written, True
+        if not (last.settings and all_given(written)):
+            self._used = {}
+        elif (stored := _read(written.owner)) is not None and last.used_consents is not None:
+            self._used = stored
+        else:
+            self._used = used_by_unknown_update(last.written, last.used_consents or {})
+        return self._used
+
+    def valid(self, written: Fleet) -> Fleet:
+        """Return the settings without the used consents. Without a plan or a state, no consent is valid."""
+        if self._used is None:
+            given = all_given(written)
+            stored = _read(written.owner, reveal=True) if given else {}
+            self._written, self._used = written, given if stored is None else stored
+        return without_used(written, self._used)
+
+    def at_success(self, owner: str) -> dict[str, Any]:
+        """Return the inputs of `UsedConsents`; none in a run without the plan."""
+        if not self._is_planned or self._written is None:
+            return {}
+        consents, deletions = after_success(self._written, self._used or {}), []
+        if consents:
+            with suppress(SettingsError):  # the next run then takes the deletions for done, which allows less
+                deletions = pending_deletions(read_state(owner), self._written)
+        return {"consents": consents, "deletions": deletions}
+
+    def explained(self, text: str) -> str:
+        """Add the renewal to advice that asks for a used consent."""
+        return with_renewal(text, self._written, self._used) if self._written and self._used else text
+
+    @contextmanager
+    def explaining(self) -> Iterator[None]:
+        """Do the same for the error of a block."""
+        try:
+            yield
+        except MetalError as error:
+            error.next_step = self.explained(error.next_step)
+            raise
+
+
+def _read(owner: str, *, reveal: bool = False) -> Used | None:
+    """Return None if the state cannot be read.
+
+    :param reveal: also decrypt the settings of an earlier release.
+    """
+    try:
+        return stored_consents((read_revealed_state if reveal else read_state)(owner))
+    except SettingsError:
+        return None
