@@ -103,7 +103,10 @@ class Fencing:
 class _Pools:
     """Connections of a context, made at first use. A preview that connects to nothing imports no client library."""
 
-    def __init__(self, fleet: Fleet, credentials: Credentials, folder: Path, slots: RolloutSlots) -> None:
+    def __init__(
+        self, fleet: Fleet, credentials: Credentials, folder: Path, slots: RolloutSlots, knows: Callable[[str], bool]
+    ) -> None:
+        self._knows = knows
         self._fleet = fleet
         self._credentials = credentials
         self.folder = folder
@@ -123,7 +126,7 @@ class _Pools:
             if self._ssh is None:
                 from metalswarm.ssh.pool import SshPool
 
-                self._ssh = SshPool(self._credentials, self._suspect)
+                self._ssh = SshPool(self._credentials, self._suspect, self._knows)
             return self._ssh
 
     def _suspect(self, access: Access, answered: Collection[str]) -> Suspicion | None:
@@ -248,6 +251,7 @@ class Context:
         slots: RolloutSlots | None = None,
         revoked_keys: Callable[[], Mapping[str, str]] = dict,
         saved_members: Callable[[], Mapping[str, Any]] = dict,
+        knows: Callable[[str], bool] = lambda host: False,
     ) -> Context:
         """Make a context. Connections are made at first use.
 
@@ -257,8 +261,9 @@ class Context:
             added.
         :param folder: project folder; None for the current one.
         :param slots: those of a run that has begun already.
+        :param knows: see :class:`metalswarm.ssh.pool.SshPool`.
         """
-        pools = _Pools(fleet, credentials, folder or Path.cwd(), slots or RolloutSlots())
+        pools = _Pools(fleet, credentials, folder or Path.cwd(), slots or RolloutSlots(), knows)
         if slots:
             slots.follow(RegistrationsFile(pools.folder, fleet.owner))
         pins = {} if pins is None else pins

@@ -390,7 +390,7 @@ def _set_up(request: _Request, commands: list[str], key: Key | None) -> None:
 
     root, (files, fleet) = request.root.resolve(), _load(request.stack_file)
     logins = server_list.logins_of(request.source, files, root, request.reading) if request.source else {}
-    set_up(Stack(request.qualified_stack, root), fleet, commands, key, logins)
+    set_up(Stack(request.qualified_stack, root), fleet, commands, key, logins, files)
 
 
 def _stack_commands(request: _Request, secrets: Iterable[str], logins: Collection[str] = ()) -> list[str]:

@@ -11,6 +11,7 @@ from metalswarm.machine.identity import other_machine
 from metalswarm.machine.plan import MissingMarker
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.settings.access import Access, BmcAddress
+from metalswarm.ssh.known_hosts import Contradiction
 from metalswarm.wait import Deadline
 
 __all__ = ["LOOK", "is_off", "netboot_tried", "observe_marker", "observe_power", "own_power", "tell_netboot"]
@@ -38,6 +39,8 @@ def observe_marker(ctx: Context, access: Access, *, deadline: Deadline | None = 
     try:
         ssh = ctx.ssh.connect(access, deadline=deadline or ctx.run.deadline(_MARKER_SECONDS))
         return read_marker(ssh) or MissingMarker.ABSENT
+    except Contradiction:
+        raise  # its advice would be lost, and "no marker" may allow an installation
     except HostError as error:
         if error.fault in SILENT:
             return MissingMarker.UNREACHABLE

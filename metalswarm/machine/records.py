@@ -118,6 +118,11 @@ class HostRecords:
                 keys[host] = key
         return keys
 
+    def knows(self, host: str) -> bool:
+        """Return True if this workstation has seen the host's key, or has begun to install it."""
+        entry = self.read(host)
+        return entry is not None and bool(entry.host_key or entry.armed or entry.installed)
+
     def installing(self, hosts: Iterable[str], saved: Mapping[str, str] | None = None) -> tuple[str, ...]:
         """Return the hosts with a prepared install whose system has not answered yet. Skips unreadable records.
 

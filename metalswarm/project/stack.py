@@ -274,6 +274,7 @@ def open_context(fleet: Fleet, credentials: Credentials, run: Run, stack: Stack 
         run,
         folder=stack.folder,
         pins=keys,
+        knows=lambda host: host in keys or records.knows(host),
         # An unreadable state must raise its error again, because an unknown GUID is no permission.
         known_guid=lambda host: saved_guid(state or stack.state(), host),
         revoked_keys=lambda: saved_revocations(state),

@@ -27,6 +27,7 @@ from metalswarm.ssh.host_key import (
     text_of,
 )
 from metalswarm.ssh.keys import client_keys
+from metalswarm.ssh.known_hosts import Listed
 from metalswarm.ssh.login_shell import Shell, Shells
 from metalswarm.ssh.trace import LOGIN, note_round_trips
 
@@ -92,7 +93,7 @@ _OPEN_SECONDS = 15.0
 # Below sshd's default MaxSessions of 10, with one left for a person. Tunnels leave some for commands.
 _SESSIONS = 8
 TUNNEL_SESSIONS = 5
-# An empty set ignores the user's known_hosts. An empty value would mean "the default file".
+# An empty set leaves the decision to `HostKeyCheck`. An empty value would mean "the default file".
 _NO_KNOWN_HOSTS: tuple[list[str], list[str], list[str]] = ([], [], [])
 
 
@@ -104,7 +105,8 @@ class Endpoint:
     """Address and credentials of a connection.
 
     :ivar name: for messages: the host's inventory name, or `jump host <address>`.
-    :ivar host_key: `type base64`, or None to accept any key at first contact.
+    :ivar host_key: `type base64`, or None for a first contact.
+    :ivar listed: the entries of `known_hosts` that a first contact has to agree with.
     """
 
     name: str
@@ -114,6 +116,7 @@ class Endpoint:
     key: str
     host_key: str | None
     login: SshLogin = field(repr=False)
+    listed: Listed = field(default_factory=Listed)
 
     @property
     def shown(self) -> str:
@@ -402,7 +405,8 @@ class Connection:
             await asyncio.sleep(_REFUSED_SECONDS)
             self._refused = None
         tunnel = await self._dial_through()
-        check = self._key_check = HostKeyCheck(self.host_key)
+        check = self._key_check = HostKeyCheck(self.host_key, endpoint.listed.accepts)
+        expected = (self.host_key,) if self.host_key else endpoint.listed.keys
         try:
             async with client_keys(endpoint.login) as keys:
                 sock = None
@@ -415,7 +419,7 @@ class Connection:
                     client_keys=list(keys),
                     client_factory=lambda: check,
                     known_hosts=_NO_KNOWN_HOSTS,
-                    server_host_key_algs=algorithms_for(self.host_key),
+                    server_host_key_algs=algorithms_for(*expected),
                     # First choice only. asyncssh's default, ChaCha20, takes three ciphers for each packet.
                     encryption_algs="^aes256-gcm@openssh.com",
                     tunnel=tunnel or (),
@@ -437,6 +441,8 @@ class Connection:
             if check.seen and self.host_key and not same_key(check.seen, self.host_key):
                 is_jump = endpoint.name.startswith(JUMP)
                 raise mismatch(endpoint.name, expected=self.host_key, seen=check.seen, jump=is_jump) from None
+            if check.seen and not self.host_key and not endpoint.listed.accepts(check.seen):
+                raise endpoint.listed.contradiction(endpoint.name, check.seen) from None
             if self.through and is_forbidden(error):
                 jump, target = self.through.endpoint, with_port(endpoint.address, endpoint.port)
                 raise ForwardingForbidden(jump.user, target, error.reason, host=endpoint.name, jump=jump.name) from None

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 import asyncssh
 
 from metalswarm.errors import HostError, HostFault
@@ -47,16 +49,15 @@ def same_key(left: str, right: str) -> bool:
     return left.split()[:2] == right.split()[:2]
 
 
-def algorithms_for(pinned: str | None) -> list[str]:
-    """List the signature algorithms to offer, the pinned key's first.
+def algorithms_for(*expected: str | None) -> list[str]:
+    """List the signature algorithms to offer, those of the expected keys first.
 
     The others follow, so that a host with another key type connects far enough to show its fingerprint.
     """
-    if pinned is None:
-        return list(_ALGORITHMS)
-    kind = pinned.split()[0]
-    first = ["rsa-sha2-512", "rsa-sha2-256"] if kind == "ssh-rsa" else [kind]
-    return first + [name for name in _ALGORITHMS if name not in first]
+    kinds = {key.split()[0] for key in expected if key}
+    if "ssh-rsa" in kinds:
+        kinds = (kinds - {"ssh-rsa"}) | {"rsa-sha2-512", "rsa-sha2-256"}
+    return sorted(_ALGORITHMS, key=lambda name: name not in kinds)
 
 
 def mismatch(name: str, *, expected: str, seen: str, jump: bool = False) -> HostError:
@@ -85,18 +86,20 @@ def mismatch(name: str, *, expected: str, seen: str, jump: bool = False) -> Host
 class HostKeyCheck(asyncssh.SSHClient):
     """Compares the server's key with the pinned one, and keeps the server's banner.
 
+    :ivar accepts_first: decides about a key if none is pinned.
     :ivar seen: the server's key as text, once received.
     :ivar banner: text printed by the server during authentication.
     """
 
-    def __init__(self, pinned: str | None) -> None:
+    def __init__(self, pinned: str | None, accepts_first: Callable[[str], bool]) -> None:
         self.pinned = pinned
+        self.accepts_first = accepts_first
         self.seen: str | None = None
         self.banner = ""
 
     def validate_host_public_key(self, host: str, addr: str, port: int, key: asyncssh.SSHKey) -> bool:
         self.seen = text_of(key)
-        return self.pinned is None or same_key(self.pinned, self.seen)
+        return same_key(self.pinned, self.seen) if self.pinned else self.accepts_first(self.seen)
 
     def auth_banner_received(self, msg: str, lang: str) -> None:
         self.banner += msg

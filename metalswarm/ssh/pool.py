@@ -15,6 +15,7 @@ from metalswarm.ssh.attempt import NO_ANSWER
 from metalswarm.ssh.connection import JUMP, Attempt, Connection, Endpoint, Verdict, parse, same_key
 from metalswarm.ssh.gateway import Gateway
 from metalswarm.ssh.idle_clients import IdleClients
+from metalswarm.ssh.known_hosts import KnownHosts, Listed
 from metalswarm.ssh.loop import LoopThread
 from metalswarm.ssh.refusals import Grace, Refusals
 from metalswarm.ssh.session import Ssh
@@ -47,9 +48,20 @@ Suspect = Callable[[Access, Collection[str]], Suspicion | None]
 
 
 class SshPool:
-    """SSH connections by host. Ignores the user's ssh_config and known_hosts, so results are reproducible."""
+    """SSH connections by host. Ignores the user's ssh_config, so results are reproducible.
 
-    def __init__(self, credentials: Credentials, suspect: Suspect = lambda *_: None) -> None:
+    :param knows: returns True for a host that the stack has set up or is installing. Its entry in `known_hosts` may be
+        from an earlier system, so that file does not count for it.
+    """
+
+    def __init__(
+        self,
+        credentials: Credentials,
+        suspect: Suspect = lambda *_: None,
+        knows: Callable[[str], bool] = lambda host: False,
+    ) -> None:
+        self._knows = knows
+        self._known_hosts = KnownHosts()
         self._credentials = credentials
         self._suspect = suspect
         self._answered: set[str] = set()
@@ -66,7 +78,8 @@ class SshPool:
     def connect(self, access: Access, *, deadline: Deadline, auth_grace: float = 0) -> Ssh:
         """Return a verified connection. Connections are shared, and replaced when lost or when the pinned key changes.
 
-        If `access.host_key` is None, the first key is accepted. Later connections require it until :meth:`forget`.
+        If `access.host_key` is None, the first key is accepted unless it contradicts `known_hosts`. Later connections
+        require it until :meth:`forget`.
 
         :param deadline: ends all attempts. Its run can cancel this call and every call on the result.
         :param auth_grace: seconds in which a refused login is repeated, because a first boot may install keys late.
@@ -119,6 +132,12 @@ class SshPool:
             )
             return Suspicion(advice, is_likely=True)
         return self._suspect(access, self._answered.copy()) if last.seen.endswith(NO_ANSWER) else None
+
+    def host_keys(self) -> dict[tuple[str, int], str]:
+        """Return the key of each host that has answered, by its address and port."""
+        with self._guard:
+            connections = [*self._connections.values()]
+        return {(one.endpoint.address, one.endpoint.port): one.host_key for one in connections if one.host_key}
 
     def gateway(self, jump: Jump) -> Gateway:
         """Return a jump host as the way to other ports than SSH. It connects at first use.
@@ -200,7 +219,12 @@ class SshPool:
             key=access.key,
             host_key=_checked_key(access.host_key, access.host),
             login=self._credentials.ssh_login(access.key),
+            listed=self._listed(access),
         )
+
+    def _listed(self, access: Access) -> Listed:
+        listed = Listed() if access.host_key else self._known_hosts.lookup(access.login_address, access.port)
+        return Listed() if listed and self._knows(access.host) else listed
 
 
 def _fits(connection: Connection, wanted: Endpoint, through: Connection | None) -> bool:
@@ -210,7 +234,7 @@ def _fits(connection: Connection, wanted: Endpoint, through: Connection | None) 
     if connection.through is not through or have.login != wanted.login:
         return False
     if wanted.host_key is None:
-        return True
+        return connection.host_key is not None or have.listed == wanted.listed
     return connection.host_key is not None and same_key(connection.host_key, wanted.host_key)
 
 

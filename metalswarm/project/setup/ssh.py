@@ -34,10 +34,14 @@ _REFUSED = (HostFault.AUTH, HostFault.SETUP)
 
 @dataclass(frozen=True)
 class Key:
-    """The text for an SSH profile, and where it is from."""
+    """The text for an SSH profile, and where it is from.
+
+    :ivar host_keys: of the hosts that have accepted it, by address and port.
+    """
 
     source: str
     text: str = field(repr=False)
+    host_keys: dict[tuple[str, int], str] = field(default_factory=dict, compare=False)
 
 
 def user_keys() -> list[Key]:
@@ -103,7 +107,8 @@ def choose_key(running: Sequence[Access]) -> Key:
 def _try_keys[T](keys: Sequence[Key], use: Callable[[SshPool], T], refused: Sequence[Key] = ()) -> tuple[Key, T]:
     try:
         with SshPool(Credentials.from_config({"metalswarm:ssh-default": keys[0].text})) as pool:
-            return keys[0], use(pool)
+            result = use(pool)
+            return replace(keys[0], host_keys=pool.host_keys()), result
     except HostError as error:
         tried = [*refused, keys[0]]
         if len(keys) > 1 and error.fault in _REFUSED:

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 
 import typer
 
+from metalswarm.commands.status.last_update import was_updated
 from metalswarm.compose.projects.program import find_compose
 from metalswarm.errors import MetalError
 from metalswarm.project.new_project import LOAD_ENVRC, PROGRAM_SECRETS
@@ -14,6 +15,7 @@ from metalswarm.project.official_compose import VERSION, install_compose
 from metalswarm.project.pulumi_cli import typed_in
 from metalswarm.project.setup.backend import ensure_stack
 from metalswarm.project.setup.bmcs import check_bmcs
+from metalswarm.project.setup.host_keys import record_host_keys
 from metalswarm.project.setup.ssh import Key, choose_key
 from metalswarm.project.setup.stack_secrets import ensure_secrets
 from metalswarm.project.stack import Stack
@@ -25,7 +27,12 @@ __all__ = ["provide_compose", "set_up"]
 
 
 def set_up(
-    stack: Stack, fleet: Fleet | None, commands: Sequence[str], key: Key | None, logins: Mapping[str, str]
+    stack: Stack,
+    fleet: Fleet | None,
+    commands: Sequence[str],
+    key: Key | None,
+    logins: Mapping[str, str],
+    inventories: Sequence[str],
 ) -> None:
     """Complete the project, create the stack with its secrets, and check its BMCs.
 
@@ -33,13 +40,25 @@ def set_up(
     :param commands: those of :func:`metalswarm.project.new_project.complete_project`.
     :param key: that the hosts have accepted already.
     :param logins: as in :func:`ensure_secrets`.
+    :param inventories: the stack's files, which get the host keys that were seen.
     :raises typer.Exit: a BMC has failed. Everything else is done.
     """
     _run(stack, [command for command in commands if not command.startswith(("#", "cd ", LOAD_ENVRC))])
     provide_compose()
     stack, kept = ensure_stack(stack)
     names = secret_names(fleet) if fleet else PROGRAM_SECRETS
-    credentials = ensure_secrets(stack, names, lambda profile: key or choose_key(_running(fleet, profile)), logins)
+    host_keys = dict(key.host_keys) if key else {}
+
+    def key_for(profile: str) -> Key:
+        chosen = key or choose_key(_running(fleet, profile))
+        host_keys.update(chosen.host_keys)
+        return chosen
+
+    credentials = ensure_secrets(stack, names, key_for, logins)
+    # In a running cluster, a new `host_key` is a change of the host.
+    if fleet and host_keys and not was_updated(stack.state()):
+        for line in record_host_keys(fleet, host_keys, stack.folder, inventories):
+            typer.echo(line)
     credentials.check(names)
     failures = check_bmcs(stack, fleet, credentials) if fleet else []
     for error in failures:

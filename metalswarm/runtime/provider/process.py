@@ -163,6 +163,13 @@ class ProviderProcess:
                     record=self._record,
                 )
                 credentials = Credentials.from_config(self._config, os.environ)
+                keys = StoredKeys(
+                    owner,
+                    self.records(owner),
+                    fleet.hosts,
+                    has_begun_hosts=self._has_begun_hosts,
+                    warn_once=partial(self.say_once, "stored host keys"),
+                )
                 opened = Context.open(
                     fleet,
                     credentials,
@@ -173,13 +180,7 @@ class ProviderProcess:
                     folder=Path.cwd(),
                     known_guid=partial(self._known_guid, owner),
                     slots=self.slots,
-                )
-                keys = StoredKeys(
-                    owner,
-                    self.records(owner),
-                    fleet.hosts,
-                    has_begun_hosts=self._has_begun_hosts,
-                    warn_once=partial(self.say_once, "stored host keys"),
+                    knows=keys.knows,
                 )
                 self._ctx = replace(
                     opened,

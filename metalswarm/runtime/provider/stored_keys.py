@@ -47,6 +47,10 @@ class StoredKeys:
         key: str | None = self._records.host_keys([host], saved).get(host)
         return key
 
+    def knows(self, host: str) -> bool:
+        """Return True if an update has set the host up, or has begun to install it."""
+        return host in self._saved[0] or self._records.knows(host)
+
     def in_state(self, host: str) -> str | None:
         """Return the key of the last system that an update has set up, even if its reinstall has begun since.
 
