@@ -56,8 +56,9 @@ def lose_all_servers(sites: TwoSites, observation: Observation) -> None:
         volumes = (*_VOLUMES.values(), f"{REPLICATED}_postgres")
         stack.fleet["limits"]["abandon"] = [f"{host}/{volume}" for host in HOSTS for volume in volumes]
         _restore_cluster(sites, observation)
+        stack.fleet["limits"]["renew"] = [f"abandon/{entry}@2" for entry in stack.fleet["limits"]["abandon"]]
         _start_empty(sites, observation)
-        del stack.fleet["limits"]["abandon"]
+        del stack.fleet["limits"]["abandon"], stack.fleet["limits"]["renew"]
         _restore_data(observation, lost_at)
         for name in DATABASES:
             sites.write_compose(name)

@@ -84,6 +84,7 @@ def observe_stack(
     :param patient: wait longer for the sensors of slow BMCs.
     """
     from metalswarm.cluster.consents import describe_consents
+    from metalswarm.cluster.stored_consents import stored_consents
     from metalswarm.cluster.stored_resources import other_name
     from metalswarm.commands.status.hardware import PATIENT_SECONDS, QUICK_SECONDS
     from metalswarm.commands.status.last_update import applied_fleet
@@ -109,6 +110,7 @@ def observe_stack(
         seen,
         stacks=seen.stacks if last.updating else tuple(_with_unfinished(seen.stacks, last)),
         reminder=describe_consents(last.fleet.limits, ctx.fleet.limits),
+        used_consents=stored_consents(last.state),
         complete_advice=ctx.complete_advice,
         # It may have begun since.
         updating=seen.updating or is_locked(last.fleet.data(project_folder()).lock),

@@ -7,14 +7,23 @@ has the number that is used up. The rest of Metalswarm sees the settings without
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 
 from metalswarm.settings.sections.fencing import Fence
 from metalswarm.settings.sections.limits import Limits
 from metalswarm.settings.spec import Fleet, HostFacts, PowerState
 
-__all__ = ["Used", "after_success", "all_given", "carried_over", "describe_consents", "with_renewal", "without_used"]
+__all__ = [
+    "Used",
+    "after_success",
+    "all_given",
+    "carried_over",
+    "describe_consents",
+    "renewals",
+    "with_renewal",
+    "without_used",
+]
 
 Used = Mapping[str, int]
 """By the name of a consent, the highest number that is used up; 0 if it is known and still unused."""
@@ -113,20 +122,25 @@ def describe_consents(written: Limits, valid: Limits) -> str:
     return "; ".join(notes)
 
 
+def renewals(fleet: Fleet, used: Used, names: Iterable[str]) -> list[str]:
+    """Return the value of `limits.renew` that makes these consents valid; empty if none of them is used up."""
+    numbers, given = fleet.limits.renewed, all_given(fleet)
+    again = {name: used[name] + 1 for name in names if used.get(name, 0) >= numbers.get(name, 1)}
+    kept = {name: number for name, number in numbers.items() if name in given}
+    return [f"{name}@{number}" for name, number in (kept | again).items()] if again else []
+
+
 def with_renewal(text: str, fleet: Fleet, used: Used) -> str:
     """Complete each edit in a message that asks for a consent which is used up.
 
     :param fleet: the settings as the user has written them.
     """
-    numbers, given = fleet.limits.renewed, all_given(fleet)
     inherited = {name.removeprefix(_INHERITED) for name in _used_up(fleet, used) if name.startswith(_INHERITED)}
 
     def complete(edit: re.Match[str]) -> str:
         asked = [name for path, values in _SETTING.findall(edit[0]) for name in _asked_for(path, values)]
-        if again := {name: used[name] + 1 for name in asked if used.get(name, 0) >= numbers.get(name, 1)}:
-            kept = {name: number for name, number in numbers.items() if name in given}
-            entries = ", ".join(f"{name}@{number}" for name, number in (kept | again).items())
-            renewal = f"set `limits.renew: [{entries}]` in the stack file"
+        if entries := renewals(fleet, used, asked):
+            renewal = f"set `limits.renew: [{', '.join(entries)}]` in the stack file"
             return f"{edit[0]} and, because an earlier update has used up that consent, {renewal}"
         if any(f"blank/{host}" in asked for host in inherited):
             return f"{edit[0]} (an earlier update has used up `defaults.blank`)"

@@ -203,7 +203,7 @@ class _Summary:
                 known = self._known.get(name, Known())
                 overdue = sorted({*late.get(name, ()), *behind.intersection(self._old.clusters[name].hosts)})
                 update = VolumesUpdate(
-                    self._old,
+                    replace(self._old, limits=self._plans[0].written.limits),  # a used consent tells of a restore
                     self._new,
                     name,
                     self._stacks[name],

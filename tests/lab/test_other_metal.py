@@ -211,6 +211,7 @@ def test_a_dead_worker_makes_room_for_other_metal_and_the_only_manager_is_given_
     with moved_bmc("127.0.70.98", lambda: (str(spec.bmc), spec.bmc_port)) as port:
         stack.inventory["hosts"]["n2"]["bmc"] |= {"address": "127.0.70.98", "port": port}
         stack.fleet["hosts"] = {"n2": {"generation": 2}}
+        stack.fleet.setdefault("limits", {})["renew"] = ["blank/n2@2"]  # the first installation has used it up
         stack.up().expect()
         assert_whole(stack)
         give_up_the_only_manager(stack, old)

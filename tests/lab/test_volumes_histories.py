@@ -100,7 +100,7 @@ def test_after_two_replicas_the_operator_chooses_the_copy(db: Database) -> None:
     assert "deleted" not in stack.metalswarm("volume", "prune", "--stack", "dev").stdout
     assert (other(original), "given up") in db.copies()
     code, shown = status(db)
-    assert (code, "remove `limits.abandon`" in shown) == (0, True)
+    assert (code, "`limits.abandon`: an earlier update has used up" in shown) == (0, True)
     del stack.fleet["limits"]
 
 

@@ -128,8 +128,17 @@ def test_a_host_that_returns_before_the_update_keeps_running(steps):
     assert "power off" not in trace
 
 
+@pytest.mark.parametrize("since", ["timers; timers; ", ""], ids=["newer backups", "the same backup"])
+def test_a_used_consent_restores_nothing_until_heal_gives_another(since):
+    steps = f"die n2; heal n2; unhold; repair; up; {since}off n2; hold n2 evict; up; heal n2; up; status"
+    refused, _, cured = trace_of(steps).rpartition("\nheal n2\n")
+    assert_order(refused, "run `metalswarm heal n2`")
+    assert RESTORED not in refused
+    assert_order(cured, RESTORED, GREEN)
+
+
 def test_consent_from_an_earlier_failure_restores_no_outdated_backup():
-    steps = "die n2; heal n2; repair; timers; unhold; up; timers; timers; off n2; hold n2 evict; up; follow; status"
+    steps = "die n2; heal n2; repair; timers; unhold; timers; timers; off n2; hold n2 evict; up; follow; status"
     refused, _, cured = trace_of(steps).partition("\nfollow\n")
     newest = refused.partition("its newest backup is from ")[2].split()[0]
     assert RESTORED not in refused

@@ -153,9 +153,9 @@ def test_a_swarm_from_before_the_restore_of_a_volume_does_not_call_it_deleted(us
 
 
 @pytest.mark.parametrize("deletion", ["prune-volume a", "replicas a 0; up; delete-volume a"])
-def test_a_forgotten_consent_is_named_by_status_and_by_a_restore(user, deletion):
+def test_an_unused_consent_is_named_by_status_and_by_a_restore(user, deletion):
     saved, cure = rows(user), f"remove `n2/{VOLUME}` from `limits.abandon`"
-    user.play(f"timers; abandon n2 a; up; {deletion}; status")
+    user.play(f"timers; {deletion}; abandon n2 a; status")
     assert ("GIVES UP THE MISSING DATA" in user.advice, cure in user.advice) == (True, True)
     user.play("volume-restore a")
     assert f"next: {cure}" in user.world.trace[-1]

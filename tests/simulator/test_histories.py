@@ -156,7 +156,7 @@ HISTORIES = {
     ),
     "a restored swarm runs a removed stack on a deleted volume": (
         "remove-stack b; prune-volume a; up; restore; recover",
-        "which GIVES UP THE MISSING DATA",
+        "was deleted, and is bound with its present data",
     ),
 }
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from metalswarm.cluster.consents import Used, renewals
 from metalswarm.commands.proposals.draft import Draft
 from metalswarm.commands.status.report import FleetStatus
 from metalswarm.volumes.inspecting.status import VolumeState, VolumeStatus
@@ -26,8 +27,11 @@ def without_backup(volumes: Sequence[VolumeStatus], host: str) -> list[str]:
     return [one.name for one in volumes if not (one.backup and one.backup.time and {one.home, *one.hosts} == {host})]
 
 
-def restore_volumes(draft: Draft, volumes: Sequence[VolumeStatus], host: str) -> Iterator[str]:
-    """Write the consent to restore the last backup of each volume that has one."""
+def restore_volumes(draft: Draft, volumes: Sequence[VolumeStatus], host: str, used: Used) -> Iterator[str]:
+    """Write the consent to restore the last backup of each volume that has one.
+
+    :param used: the consents that are used up. A host may fail twice before its next backup.
+    """
     for one in volumes:
         if not one.backup or without_backup([one], host):
             continue
@@ -35,6 +39,9 @@ def restore_volumes(draft: Draft, volumes: Sequence[VolumeStatus], host: str) ->
         entry = f"{host}/{one.name}@"
         kept = [each for each in others if not each.startswith(entry)]
         draft.more["limits", "restore"] = [*kept, entry + one.backup.time]
+        own = (f"restore/{each}" for each in draft.more["limits", "restore"] if each.startswith(f"{host}/"))
+        if renewed := renewals(draft.fleet, used, own):
+            draft.more["limits", "renew"] = renewed
         if (spec := draft.fleet.hosts.get(host)) and spec.hold and not spec.given_up:
             draft.more["hosts", host, "evict"] = True
         yield f"volume {one.name}: will be restored to {one.backup.time} ({one.backup}); LATER WRITES ARE LOST"

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from math import ceil
 
+from metalswarm.cluster.consents import without_used
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.commands.proposals.backups import (
     is_leaving,
@@ -168,7 +169,7 @@ def _restored(draft: Draft, found: FleetStatus, name: str) -> Finding:
     data = volumes_on(found, name)
     if (lacking := without_backup(data, name)) == [one.name for one in data]:
         return Finding(f"{name} is out of service, and no backup can replace {names_in_short(lacking)}")
-    return Finding(f"{name} is out of service", tuple(restore_volumes(draft, data, name)))
+    return Finding(f"{name} is out of service", tuple(restore_volumes(draft, data, name, found.used_consents)))
 
 
 def _replaced(draft: Draft, found: FleetStatus, dead: HostStatus, restores: bool = False) -> Finding:
@@ -218,14 +219,14 @@ class _Replacement:
             return (f"{name}: is on hold",)
         joining, edits = self._find_successor()
         edits += replace_keeper(draft, name, joining)
-        edits += restore_volumes(draft, self.volumes, name)
+        edits += restore_volumes(draft, self.volumes, name, self.status.used_consents)
         return (*edits, self._take_out_of_service())
 
     def _refuse_data_loss(self) -> None:
         name = self.host.name
         if self.status.hosts[name].swarm.state == "no answer":
             raise _HostStays("No Swarm manager reports which volumes it has, so it stays")
-        abandoned = self.draft.fleet.limits.abandon if self.restores else ()
+        abandoned = without_used(self.draft.fleet, self.status.used_consents).limits.abandon if self.restores else ()
         if unsaved := [volume for volume in without_backup(self.volumes, name) if f"{name}/{volume}" not in abandoned]:
             raise _HostStays(
                 f"It has the only current copy of {names_in_short(unsaved)}, so it stays. If it cannot be repaired, "

@@ -97,6 +97,7 @@ class Findings:
     :ivar unreadable: what to do about a state that cannot be read; empty if it can.
     :ivar stack: its name, if commands must name it; empty for the selected one.
     :ivar reminder: of consents to lose data that are still in the settings; empty without any.
+    :ivar used_consents: see :mod:`metalswarm.cluster.consents`.
     :ivar complete_advice: as in :class:`metalswarm.context.Context`.
     """
 
@@ -115,6 +116,7 @@ class Findings:
     reminder: str = ""
     features: tuple[FeatureStatus, ...] = ()
     portainer: tuple[Problem, ...] = ()
+    used_consents: Mapping[str, int] = field(default_factory=dict)
     complete_advice: Callable[[str], str] = field(default=str, repr=False, compare=False)
 
     @property

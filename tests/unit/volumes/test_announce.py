@@ -86,7 +86,7 @@ def test_only_a_state_of_an_earlier_release_with_volumes_needs_an_update_that_bi
 def test_consent_that_is_left_in_the_settings_gets_a_reminder(tmp_path):
     assert not [*describe_limits(small_fleet(tmp_path))]
     (line,) = describe_limits(small_fleet(tmp_path, {**document(), "limits": {"abandon": ["n2/shop_data"]}}))
-    assert line.startswith("n2/shop_data: remove `limits.abandon` from the stack file once the update is done")
+    assert line.startswith("n2/shop_data: with your consent, this data MAY BE GIVEN UP")
 
 
 @pytest.mark.parametrize(
