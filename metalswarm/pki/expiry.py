@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from metalswarm.pki.renewal import CONSUL_RENEW_DAYS, ENGINE_RENEW_DAYS
+from metalswarm.pki.renewal import ALERT_DAYS
 from metalswarm.settings.spec import EngineRule, HostSpec
 
 __all__ = ["EXPIRED", "Expiry", "expiries_of", "renewal_step"]
@@ -13,8 +13,6 @@ __all__ = ["EXPIRED", "Expiry", "expiries_of", "renewal_step"]
 EXPIRED = "certificate has expired"
 """Part of OpenSSL's error for a server with such a certificate."""
 
-# An earlier warning would advise an update that renews nothing.
-_WARNING = timedelta(days=min(ENGINE_RENEW_DAYS, CONSUL_RENEW_DAYS))
 _NAMES = {"engine": "Docker Engine", "consul": "Consul"}
 
 
@@ -38,8 +36,8 @@ class Expiry:
 
     @property
     def soon(self) -> bool:
-        """True if it is still valid, but needs a warning."""
-        return timedelta(0) <= self.left < _WARNING
+        """True if it is still valid, but an update has to renew it."""
+        return timedelta(0) <= self.left < timedelta(days=ALERT_DAYS)
 
     def __str__(self) -> str:
         verb = "expired" if self.expired else "expires"

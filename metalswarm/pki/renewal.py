@@ -1,10 +1,10 @@
-"""Renewal dates of host certificates. Imports little, so that a preview stays fast."""
+"""Renewal dates of host certificates. Also runs on hosts, with Python 3.9."""
 
 from __future__ import annotations
 
 from datetime import datetime, timedelta
 
-__all__ = ["CONSUL_DAYS", "CONSUL_RENEW_DAYS", "ENGINE_RENEW_DAYS", "is_due"]
+__all__ = ["ALERT_DAYS", "CONSUL_DAYS", "CONSUL_RENEW_DAYS", "ENGINE_RENEW_DAYS", "is_due"]
 
 CONSUL_DAYS = 730
 """Validity of the certificate of a Consul agent."""
@@ -14,6 +14,9 @@ CONSUL_RENEW_DAYS = 180
 
 ENGINE_RENEW_DAYS = 90
 """Renew the certificate of a Docker engine with fewer days left. Docker must restart for it."""
+
+ALERT_DAYS = min(CONSUL_RENEW_DAYS, ENGINE_RENEW_DAYS)
+"""With fewer days left, `status` fails and hosts post a message. Earlier, the advised update would renew nothing."""
 
 
 def is_due(not_after: str | None, now: datetime, *, days: int) -> bool:

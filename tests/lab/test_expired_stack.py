@@ -91,10 +91,12 @@ def assert_renews(advice: str) -> None:
 def test_the_advice_of_the_first_warning_renews_the_certificates(stack: LabStack) -> None:
     age(stack, "n5", "docker", 365 - 90)
     age(stack, "n5", "consul", 730 - 90)
-    wait_for("n5 is back", lambda: status(stack)["good"], seconds=120)
-    told = stack.metalswarm("status", "--stack", "dev").stdout
+    wait_for("n5 is back", lambda: status(stack)["hosts"]["n5"]["good"], seconds=120)
+    done = stack.metalswarm("status", "--stack", "dev")
+    told = done.stdout
+    assert done.returncode == 1
     for name in ("Docker Engine", "Consul"):
-        assert f"warning: n5: the certificate of {name} expires on" in told
+        assert f"n5: the certificate of {name} expires on" in told
     assert_renews(advice_of(told))
     assert doctor(stack, "n5") == (0, ["certificate-expiring"] * 2)
     assert days_left(stack)[:2] == [89, 89]

@@ -9,7 +9,12 @@ from metalswarm.features.notify.spec import NAME, NotifySpec
 from metalswarm.features.timers.files import TimerProgram
 from metalswarm.features.timers.plan import TimerFeature
 
-PROGRAM = TimerProgram(NAME, "Post the faults of the cluster to its webhook", ("alerts", "faults", "routes", "webhook"))
+PROGRAM = TimerProgram(
+    NAME,
+    "Post the faults of the cluster to its webhook",
+    ("alerts", "certificates", "faults", "routes", "webhook"),
+    ("pki/renewal",),
+)
 
 
 class Notify(TimerFeature[NotifySpec]):

@@ -1,4 +1,4 @@
-"""The hosts that post messages: the managers, and those that take or keep volume backups."""
+"""The hosts that post messages: all members, each of which knows its own certificates, and the keepers of backups."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def assign_roles(fleet: Fleet, problems: Problems) -> Fleet:
     for cluster in fleet.clusters.values():
         if given := fleet.hosts[cluster.managers[0]].features.get(NAME):
             spec = replace(decode(NotifySpec, given), cluster=cluster.name)
-            for name in (*cluster.hosts, *cluster.backup.volumes.keepers) if cluster.backup.volumes else ():
+            for name in (*cluster.hosts, *(cluster.backup.volumes.keepers if cluster.backup.volumes else ())):
                 specs.setdefault(name, replace(spec, heartbeat=""))
             specs |= dict.fromkeys(cluster.managers, replace(spec, manager=True))
     if not specs:

@@ -13,6 +13,7 @@ from typing import Any
 
 from metalswarm.cluster.timer_records import NOTIFY_RECORD, content_of, records_in
 from metalswarm.features.notify.alerts import Alerts, Fault, Faults, planned
+from metalswarm.features.notify.certificates import expiry_faults
 from metalswarm.features.notify.faults import Swarm, backup_fault, certificate_fault, networks_of_replicas
 from metalswarm.features.notify.routes import ROUTES_SECONDS, ask_proxy, has_proxy, publish, route_faults
 from metalswarm.features.notify.webhook import LINES_PER_POST, Undelivered, ping, post
@@ -71,7 +72,7 @@ class Tick:
         self._errors: list[str] = []
 
     def run(self) -> None:
-        faults = {**self._ask_engine(), **self._backup_faults()}
+        faults = {**self._ask_engine(), **self._backup_faults(), **expiry_faults(self._settings.host, self._now)}
         self._announce(Alerts.of(self._memory.alerts), faults, self._remember)
         for error in sorted({*self._errors} - {*self._memory.errors}):
             print(error)

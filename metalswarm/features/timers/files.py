@@ -44,11 +44,13 @@ class TimerProgram:
     """The function `main` in `tick.py` of a feature, with the modules that it imports.
 
     :ivar modules: further ones of that feature.
+    :ivar others: modules of other packages, by their path.
     """
 
     feature: str
     description: str
     modules: tuple[str, ...] = ()
+    others: tuple[str, ...] = ()
 
     @property
     def unit(self) -> str:
@@ -66,7 +68,8 @@ class TimerProgram:
     @cached_property
     def sources(self) -> dict[str, str]:
         """Texts by their paths on a host."""
-        names = (*_SHARED, *(f"features/{self.feature}/{module}" for module in ("tick", *self.modules)))
+        own = (f"features/{self.feature}/{module}" for module in ("tick", *self.modules))
+        names = (*_SHARED, *self.others, *own)
         return program_files(self.folder, names, main=f"features.{self.feature}.tick")
 
     @property

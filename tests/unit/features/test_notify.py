@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import subprocess
+import time
 from dataclasses import asdict
 from pathlib import Path
 
@@ -10,10 +12,14 @@ import pytest
 
 from metalswarm.cluster.rollout_state.disrupt import DRAINED_NOTE
 from metalswarm.compose.services.volumes import VOLUME_LABEL, with_volumes
-from metalswarm.features.notify import tick
+from metalswarm.consul.spec import CERTIFICATE
+from metalswarm.docker.config import TLS_DIRECTORY
+from metalswarm.features.notify import certificates, tick
+from metalswarm.features.notify.certificates import FILES
 from metalswarm.features.notify.plan import PROGRAM
 from metalswarm.features.notify.tick import MEMORY, SETTINGS, Settings, Tick
 from metalswarm.features.notify.webhook import post
+from metalswarm.pki.renewal import ALERT_DAYS
 from metalswarm.settings.codec import encode
 from metalswarm.volumes.backups.backup_paths import STATE
 from metalswarm.volumes.spec import Binding
@@ -34,6 +40,7 @@ def watch(world, webhook, monkeypatch):
     world.write(SETTINGS, json.dumps(asdict(settings)))
     for name in ("MEMORY", "SPARE_MEMORY", "DRAINED_NOTE", "CERTIFICATE_FAULTS", "BACKUP_STATE"):
         monkeypatch.setattr(tick, name, f"{world.root}{getattr(tick, name)}")
+    monkeypatch.setattr(certificates, "FILES", {name: f"{world.root}{path}" for name, path in FILES.items()})
 
     def watch(seconds=120):
         before = len(webhook.lines)
@@ -298,3 +305,23 @@ def test_one_request_suits_slack_and_ntfy(world, webhook):
     assert request.headers["Content-Type"] == "application/json"
     assert (request.headers["X-Template"], request.headers["X-Message"]) == ("yes", "{{.message}}")
     assert request.headers["Authorization"] == "Basic b3BzOnBAc3M="
+
+
+@pytest.mark.parametrize(("service", "path"), [("Docker Engine", f"{TLS_DIRECTORY}/cert.pem"), ("Consul", CERTIFICATE)])
+def test_a_certificate_is_reported_as_soon_as_an_update_renews_it(world, watch, service, path):
+    def issue(days):
+        request = "openssl req -x509 -newkey ed25519 -nodes -keyout /dev/null -subj /CN=n1 -days"
+        world.write(path, subprocess.check_output([*request.split(), str(days)], text=True, stderr=subprocess.DEVNULL))
+
+    issue(ALERT_DAYS + 1)
+    world.now, world.leads = int(time.time()), False
+    assert not watch()
+    world.now += 86400
+    (line,) = watch()
+    assert f"the certificate of {service} on n1 expires on" in line
+    assert "`pulumi up` renews it" in line
+    world.now += ALERT_DAYS * 86400
+    (line,) = watch()
+    assert "has expired" in line
+    issue(365)
+    assert ["resolved" in line for line in watch()] == [True, True]
