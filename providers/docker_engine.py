@@ -28,7 +28,7 @@ class DockerEngineProvider(FeatureResource):
     replaces = ("parent_id", "authority")
     disruptive = frozenset(
         {"access", "ca", "daemon", "edited", "lost_rules", "package", "refuses_hosts", "renewal_due", "version"}
-        | {"floating", "reconfigured"}
+        | {"fixes", "floating", "reconfigured"}
     )
 
     def identity(self, props: dict[str, Any]) -> str:
@@ -40,7 +40,7 @@ class DockerEngineProvider(FeatureResource):
 
         ctx, spec = process.ctx(str(props["owner"])), spec_of(EngineSpec, props)
         with rolling(ctx, spec.host, spec.access, Layer.ENGINE) as disrupt:
-            spec = replace(spec, known=bool(before.get("engine_version")))
+            spec = replace(spec, known=bool(before.get("engine_version")), installs_fixes=bool(before.get("fixes")))
             report = ensure_engine(ctx, spec, disrupt=disrupt)
         process.data(str(props["owner"])).reconfigured(spec.host).unlink(missing_ok=True)
         self.change_features(before, props)
@@ -63,6 +63,10 @@ class DockerEngineProvider(FeatureResource):
             live["engine_version"] = seen.version
         if seen.not_after:
             live["not_after"] = seen.not_after
+        if seen.fixes_unknown:
+            process.warn(f"{props['host']}: pending fixes of Docker's packages are unknown: {seen.fixes_unknown}")
+        elif seen.fixes or "fixes" in props:
+            live["fixes"] = dict(seen.fixes)
         if seen.drained:
             live["drained"] = True
         for name in ("lost_rules", "edited", "no_forwarding", "runtime_exposed", "reconfigured"):
@@ -85,7 +89,9 @@ class DockerEngineProvider(FeatureResource):
         renewal = ("renewal_due",) if due and not news.get("keep") else ()
         undone = tuple(name for name in ("drained", "no_forwarding") if olds.get(name))
         changed = tuple(
-            name for name in ("lost_rules", "edited", "runtime_exposed") if olds.get(name) and not news.get("keep")
+            name
+            for name in ("lost_rules", "edited", "runtime_exposed", "fixes")
+            if olds.get(name) and not news.get("keep")
         )
         closes = ("refuses_hosts",) if _accepts_hosts(olds, news) else ()
         mark = process.data(str(news["owner"])).reconfigured(str(news["host"]))

@@ -13,9 +13,7 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from metalswarm.advice import naming_stack
 from metalswarm.cli.interrupt import begin_run
-from metalswarm.commands.status.host_certificates import expiring_hosts
 from metalswarm.commands.status.report import LAYERS, NOT_ASKED, Check, FleetStatus, unknown_health
 from metalswarm.commands.status.stacks import StackStatus
 from metalswarm.errors import InputError
@@ -163,10 +161,6 @@ def _print(found: FleetStatus) -> None:
             console.print(f"{name}: on hold: {host.hold}", soft_wrap=True)
     for line in unknown_health({name: host.hardware for name, host in hosts}):
         console.print(line, soft_wrap=True)
-    for (what, cure), names in expiring_hosts(found.hosts).items():
-        step = naming_stack(cure, found.stack) if found.stack else cure
-        told = "" if found.updating or step in found.next_step else f"; {step}"
-        console.print(f"warning: {', '.join(names)}: {what}{told}", soft_wrap=True)
     for line in (line for stack in found.stacks for line in stack.warnings()):
         console.print(f"warning: {line}", soft_wrap=True)
     if not found.updating:  # otherwise the next step lists what is not finished
@@ -184,7 +178,7 @@ def _faults(found: FleetStatus) -> Iterator[str]:
             faults.setdefault(fault, []).append(name)
     for (layer, what), names in faults.items():
         yield f"{', '.join(names)}: {_LABELS.get(layer, layer)}: {what}"
-    yield from (problem.what for problem in (*found.problems, *found.strangers))
+    yield from (problem.what for problem in (*found.problems, *found.strangers, *found.upkeep))
 
 
 def _stacks(stacks: Sequence[StackStatus]) -> Table:

@@ -20,6 +20,7 @@ from metalswarm.context import Context
 from metalswarm.docker import spec as paths
 from metalswarm.docker.api import DockerApi, EngineSilent
 from metalswarm.docker.data import swarm_folder
+from metalswarm.docker.fixes import find_fixes
 from metalswarm.docker.package import is_runtime_exposed
 from metalswarm.docker.packet_filter import find_lost_rules, find_no_forwarding
 from metalswarm.docker.spec import TLS_PORT, EngineSpec, EngineStatus
@@ -32,6 +33,7 @@ from metalswarm.pki.certificates import client_certificate, specimen_of_host
 from metalswarm.pki.served import first_end
 from metalswarm.settings.access import Access, every_address
 from metalswarm.settings.checking.daemon import swarm_conflicts
+from metalswarm.settings.spec import EngineRule
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import LOOK_SECONDS, Deadline, Pending, wait_until
 
@@ -367,6 +369,7 @@ def observe_engine(ctx: Context, access: Access) -> EngineStatus:
     if not unit.up:
         return seen
     seen = replace(seen, lost_rules=find_lost_rules(ssh) is not None, no_forwarding=find_no_forwarding(ssh) is not None)
+    seen = _with_fixes(ctx, ssh, seen) if written is not None else seen
     try:
         with DockerApi(ssh, timeout=10) as api:
             info = api.info()
@@ -375,6 +378,16 @@ def observe_engine(ctx: Context, access: Access) -> EngineStatus:
     state = swarm_state(info)
     error = str(info["Swarm"]["Error"]) if state == "error" else ""
     return replace(seen, version=str(info["ServerVersion"]), swarm=state, swarm_error=error)
+
+
+def _with_fixes(ctx: Context, ssh: Ssh, seen: EngineStatus) -> EngineStatus:
+    host, docker = ctx.fleet.hosts.get(ssh.access.host), ctx.fleet.docker
+    if host is None or host.engine is EngineRule.KEEP:
+        return seen
+    try:
+        return replace(seen, fixes=find_fixes(ssh, docker.package, docker.version))
+    except HostError as error:
+        return replace(seen, fixes_unknown=error.brief)
 
 
 def _has_key(ssh: Ssh) -> bool:

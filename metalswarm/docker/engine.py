@@ -30,6 +30,7 @@ from metalswarm.docker.config import (
     without_ours,
 )
 from metalswarm.docker.data import data_folder
+from metalswarm.docker.fixes import install_fixes
 from metalswarm.docker.networks import changes_networks, refuse_cut_off
 from metalswarm.docker.package import RUNTIME_RULE, ensure_package, refuse_own_command, renew_runtime
 from metalswarm.docker.packet_filter import find_lost_rules, restore_forwarding
@@ -168,6 +169,8 @@ def _managed(ctx: Context, ssh: Ssh, spec: EngineSpec, disrupt: Disrupt) -> Engi
             if _requested_in(found) is not requested_store(daemon):
                 refuse_other_store(ssh, spec)
         last = _package_of(started)
+        if spec.installs_fixes:
+            spec = install_fixes(ctx, ssh, spec, working.begin)
         package = ensure_package(ctx, ssh, spec, started=last, before=working.begin if working.serves else None)
         if last not in ("", package):
             _unmask(ctx, ssh)  # a package may mask its units when it is removed

@@ -89,8 +89,10 @@ def ensure_package(
 RUNTIME_RULE = "/etc/apt/apt.conf.d/52metalswarm-runtime"
 # A hold would also stop `upgrade`, and a new engine that needs a newer runtime.
 _RULE = """\
-// Written by Metalswarm. The setting `upgrade` replaces these packages, while the host is drained.
+// Written by Metalswarm. Its updates replace these packages, while the host is drained.
 Unattended-Upgrade::Package-Blacklist { "(moby-)?(containerd|runc)$"; "containerd[.]io$"; };
+// `metalswarm status` finds their pending fixes in the package lists.
+APT::Periodic::Update-Package-Lists "1";
 """
 _EXPOSED = 'if [ -x /usr/bin/unattended-upgrade ] && [ -e "$1" ] && [ ! -e "$2" ]; then echo yes; fi'
 

@@ -24,6 +24,7 @@ __all__ = [
     "EngineResult",
     "EngineSpec",
     "EngineStatus",
+    "describe_fixes",
     "moved_data",
 ]
 
@@ -57,6 +58,7 @@ class EngineSpec(DockerSpec):
     :ivar floating: address at which the host may also serve the API; empty without one.
     :ivar known: the last update left an engine on this host, so its data must be there.
     :ivar ahead: the caller is not the engine's resource, so the state will not show the change.
+    :ivar installs_fixes: the preview has named pending fixes of the engine or its runtime.
     """
 
     host: str
@@ -68,6 +70,7 @@ class EngineSpec(DockerSpec):
     floating: str = ""
     known: bool = field(default=False, metadata=LOCAL)
     ahead: bool = field(default=False, metadata=LOCAL)
+    installs_fixes: bool = field(default=False, metadata=LOCAL)
 
     @classmethod
     def of(cls, fleet: Fleet, host: str) -> EngineSpec:
@@ -98,6 +101,10 @@ class EngineSpec(DockerSpec):
         except ValueError:
             names.append(self.access.address)
         return tuple(dict.fromkeys(names)), tuple(dict.fromkeys(addresses))
+
+
+def describe_fixes(fixes: Mapping[str, str]) -> str:
+    return ", ".join(f"{name} {version}" for name, version in sorted(fixes.items()))
 
 
 def moved_data(old: Mapping[str, Any], new: Mapping[str, Any]) -> list[str]:
@@ -149,6 +156,8 @@ class EngineStatus:
     :ivar reconfigured: changed in the drain for features, and not checked by its resource since.
     :ivar lost_certificates: a TLS file that Metalswarm wrote is gone, so the engine could not start again.
     :ivar swarm_error: the engine's message for the swarm state `error`; empty in other states.
+    :ivar fixes: see :mod:`metalswarm.docker.fixes`; the version for each package.
+    :ivar fixes_unknown: the reason if the package manager does not tell.
     """
 
     installed: bool
@@ -166,6 +175,8 @@ class EngineStatus:
     reconfigured: bool = False
     lost_certificates: bool = False
     swarm_error: str = ""
+    fixes: Mapping[str, str] = field(default_factory=dict)
+    fixes_unknown: str = ""
 
     def renewal_due(self, now: datetime) -> bool:
         """Return True if the certificate is lost, or ends within :data:`RENEW_BEFORE_DAYS`."""

@@ -10,6 +10,7 @@ from typing import Any
 
 from metalswarm.actions import Action, Line, Verb
 from metalswarm.cluster.hooks import HookChange
+from metalswarm.docker.spec import describe_fixes
 from metalswarm.machine.plan import DiskLoss
 from metalswarm.settings.sections.installation import InstallSpec
 
@@ -107,6 +108,8 @@ def disruptions(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection
 
 def _engine_restart(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection[str]) -> Line | None:
     reasons = [*_edits_of_engine(old, new, keys), *(text for key, text in _ENGINE if key in keys)]
+    if "fixes" in keys:
+        reasons.append(f"fixes: {describe_fixes(old['fixes'])}")
     if "engine_version" in old and _new_address(old, new).text and not new.get("keep"):
         reasons.append("certificate for its new address")
     if "reconfigured" in keys:

@@ -9,7 +9,7 @@ from datetime import date, datetime
 from enum import StrEnum
 from functools import cached_property
 
-from metalswarm.cluster.preview import Vote, names_in_short, rack_losses
+from metalswarm.cluster.preview import Vote, rack_losses
 from metalswarm.cluster.quorum import majority, membership
 from metalswarm.commands.status.report import LAYERS, FleetStatus, HostStatus
 from metalswarm.commands.status.stacks import StackStatus
@@ -28,7 +28,6 @@ COLUMNS = (*LAYERS, "hardware")
 # Rows of the time line. The others were faster.
 _MOST_ROWS = 24
 # Days until the end of a certificate after which it is a finding. An update renews it earlier.
-_SOON = 30
 _TICKS = (1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200)
 
 
@@ -193,15 +192,14 @@ def page_of(
         racks.setdefault(host.rack or "", []).append(_tile(fleet, host, found.hosts[name]))
     # Hosts without a rack come last.
     order = sorted(racks, key=lambda rack: (not rack, natural(rack)))
-    problems = [problem.what for problem in (*found.problems, *found.strangers)]
+    problems = [problem.what for problem in (*found.problems, *found.strangers, *found.upkeep)]
     certificates = _certificates(found.hosts.values(), now.date())
-    ending = [f"{names_in_short(hosts)}: {_ending(days)}" for days, hosts in certificates if days < _SOON]
     faults = [f"{tile.name}: {fault}" for rack in order for tile in racks[rack] for fault in tile.faults]
     return Page(
         stack=fleet.stack,
         now=now,
         racks=tuple((rack, tuple(racks[rack])) for rack in order),
-        findings=(*faults, *ending, *problems),
+        findings=(*faults, *problems),
         next_step=found.next_step,
         note=found.note,
         clusters=tuple((cluster.name, tuple(_quorums(fleet, cluster, found))) for cluster in fleet.clusters.values()),
@@ -267,11 +265,6 @@ def _certificates(hosts: Iterable[HostStatus], today: date) -> tuple[tuple[int, 
     return tuple(
         ((date.fromisoformat(end) - today).days, tuple(sorted(found[end], key=natural))) for end in sorted(found)
     )
-
-
-def _ending(days: int) -> str:
-    when = f"ends in {days} day{'' if days == 1 else 's'}" if days >= 0 else "HAS EXPIRED"
-    return f"the certificate of Docker Engine {when}; `pulumi up` renews it"
 
 
 def _time_line(

@@ -8,6 +8,7 @@ from typing import Any
 
 from metalswarm.cluster.verdict import Check
 from metalswarm.commands.status.stacks import Problem, StackStatus
+from metalswarm.commands.status.upkeep import merged
 from metalswarm.features.status import FeatureStatus
 from metalswarm.pki.expiry import Expiry
 from metalswarm.volumes.inspecting.status import VolumeStatus
@@ -30,6 +31,7 @@ class HostStatus:
     :ivar certificate: day on which the certificate of its engine ends, as in 2027-03-01; empty if unknown.
     :ivar hardware: health that its BMC reports. It is no setting, so it does not count for :attr:`good`.
     :ivar expiries: of the certificates of its engine and its Consul agent.
+    :ivar upkeep: faults that have done no harm yet. They count for the fleet, but the host still serves.
     """
 
     host: str
@@ -47,6 +49,7 @@ class HostStatus:
     certificate: str = ""
     hardware: Check = NOT_ASKED
     expiries: tuple[Expiry, ...] = ()
+    upkeep: tuple[Problem, ...] = ()
 
     @property
     def good(self) -> bool:
@@ -121,7 +124,12 @@ class Findings:
 
     @property
     def good(self) -> bool:
-        return not (self.strangers or self.problems) and all(host.good for host in self.hosts.values())
+        return not (self.strangers or self.problems or self.upkeep) and all(host.good for host in self.hosts.values())
+
+    @property
+    def upkeep(self) -> tuple[Problem, ...]:
+        """Certificates that expire soon, and pending fixes. A running update may be about to cure them."""
+        return () if self.updating else merged({name: host.upkeep for name, host in self.hosts.items()})
 
     @property
     def problems(self) -> tuple[Problem, ...]:

@@ -11,7 +11,6 @@ from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.quorum import majority
 from metalswarm.cluster.verdict import Check
 from metalswarm.commands.status.findings import Findings, HostStatus
-from metalswarm.commands.status.host_certificates import expiring_hosts
 from metalswarm.machine.unsaved import continue_installation
 from metalswarm.settings.validate import natural
 
@@ -46,7 +45,7 @@ def choose_next_step(found: Findings) -> str:
     if found.unreadable:
         return found.unreadable  # no update can run before
     if found.good:
-        return _failing_hardware(found) or _renew_soon(found)
+        return _failing_hardware(found)
     if found.updating:
         return _wait_for_update(found)
     step = _applied(next(filter(None, _steps(found))))
@@ -57,10 +56,6 @@ def choose_next_step(found: Findings) -> str:
 def _failing_hardware(found: Findings) -> str:
     failing = [name for name in _sorted(found.hosts) if found.hosts[name].hardware.good is False]
     return f"run `metalswarm doctor {' '.join(failing)}`: it names the failing parts" if failing else ""
-
-
-def _renew_soon(found: Findings) -> str:
-    return "" if found.updating else next((step for _, step in expiring_hosts(found.hosts)), "")
 
 
 def _applied(step: str) -> str:
@@ -137,6 +132,7 @@ def _steps(found: Findings) -> Iterator[str]:
         yield _repaired(layer, bad) if bad else ""
     yield from (problem.next_step for problem in (*found.problems, *found.strangers))
     yield from (host.power.next_step for host in hosts if host.power.good is False)
+    yield from (problem.next_step for problem in found.upkeep)
     yield UP
 
 

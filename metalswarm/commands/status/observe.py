@@ -38,6 +38,7 @@ from metalswarm.commands.status.report import (
 )
 from metalswarm.commands.status.stacks import Problem, StackStatus, compare_stacks
 from metalswarm.commands.status.strangers import fixed_settings, unknown_members, unknown_nodes
+from metalswarm.commands.status.upkeep import upkeep_of
 from metalswarm.compose.stacks import stack_names
 from metalswarm.consul.connect import leader_api
 from metalswarm.consul.spec import MemberSpec
@@ -371,6 +372,7 @@ def _observe_host(host: HostSpec, own: HostAnswers, cluster: _ClusterAnswers) ->
         versions=_versions(own, member),
         certificate=(engine_end or "")[:10],
         expiries=expiries,
+        upkeep=tuple(upkeep_of(host.name, expiries, engine_status)),
     )
 
 

@@ -71,6 +71,7 @@ class FleetStatus(Findings):
             "volumes": [volume.to_dict() for volume in self.volumes],
             **features,
             "services": [problem.what for problem in self.problems],
+            "upkeep": [problem.what for problem in self.upkeep],
             "note": "; ".join(filter(None, (self.note, self.reminder))),
             "updating": self.updating,
             "next_step": self.next_step,

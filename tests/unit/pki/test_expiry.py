@@ -9,6 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from metalswarm.advice import Problem
 from metalswarm.cli.context import _endpoint
 from metalswarm.cli.status import _print
 from metalswarm.commands.doctor.findings import judge
@@ -47,16 +48,16 @@ def status_of(host, end: str) -> FleetStatus:
     ("days", "line"),
     [
         (90.1, ""),
-        (89.9, "warning: n3: the certificate of Docker Engine expires on"),
+        (89.9, "n3: the certificate of Docker Engine expires on"),
         (-0.1, "n3: engine: the certificate of Docker Engine expired on"),
     ],
 )
-def test_status_warns_as_soon_as_an_update_renews_and_fails_after_the_end(fleet, capsys, days, line) -> None:
+def test_status_fails_as_soon_as_an_update_renews(fleet, capsys, days, line) -> None:
     end = in_days(days)
     found = status_of(fleet.hosts["n3"], end)
     _print(found)
     assert capsys.readouterr().out.splitlines()[2:3] == ([f"{line} {end[:10]}"] if line else [])
-    assert found.good is (days > 0)
+    assert found.good is not bool(line)
     assert found.next_step.startswith(RENEW) is bool(line)
     assert EngineStatus(True, True, not_after=end).renewal_due(datetime.now(UTC)) is bool(line)
 
@@ -119,3 +120,14 @@ def test_a_new_file_does_not_hide_the_certificate_that_the_engine_still_uses(tmp
     with serving(old, tmp_path) as port:
         monkeypatch.setattr(config, "TLS_PORT", port)
         assert config.certificate_end(ssh) == end_of_certificate(old)
+
+
+def test_pending_fixes_fail_status_after_all_other_faults(fleet, capsys) -> None:
+    seen = EngineStatus(True, True, "26.1.5", fixes={"runc": "1.1.15"})
+    row = _observe_host(fleet.hosts["n3"], HostAnswers(Answer("on"), engine=Answer(seen)), _ClusterAnswers())
+    found = FleetStatus({"n3": row, "n4": row})
+    _print(found)
+    assert "n3, n4: fixes of Docker's packages are pending: runc 1.1.15\n" in capsys.readouterr().out
+    assert (found.good, row.good) == (False, True)
+    assert found.next_step.startswith("run `pulumi up --refresh`, which installs them")
+    assert replace(found, strangers=(Problem("a stranger", "remove it"),)).next_step == "remove it"

@@ -237,3 +237,19 @@ def test_an_engine_that_was_stored_without_the_limits_restarts_once_to_get_them(
     shown = "\n".join(process.preview.report().lines)
     assert "Docker Engine restarts (daemon.json: default-ulimits, log-driver)" in shown
     assert "unused images are removed daily (keep_images: 3)" in shown
+
+
+def test_only_fixes_that_the_preview_names_are_installed(inputs, born, act) -> None:
+    ensure = act("metalswarm.docker.engine.ensure_engine", REPORT)
+    PROVIDER.update("x", born, inputs)
+    assert not ensure.call_args.args[1].installs_fixes
+    seen = EngineStatus(True, True, REPORT.version, "active", fixes={"runc": "1.1.15"})
+    act("metalswarm.docker.config.observe_engine", seen)
+    refreshed = arriving(PROVIDER.read("x", born).outs)
+    assert not PROVIDER.diff("x", {**refreshed, "keep": True}, {**inputs, "keep": True}).changes
+    assert PROVIDER.diff("x", refreshed, inputs).changes
+    (change,) = process.preview._changes.values()
+    assert change.disrupts == ("Docker Engine restarts (fixes: runc 1.1.15)",)
+    updated = arriving(PROVIDER.update("x", refreshed, inputs).outs)
+    assert ensure.call_args.args[1].installs_fixes
+    assert not PROVIDER.diff("x", updated, inputs).changes

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from metalswarm.advice import Problem
 from metalswarm.commands.report.facts import Health, page_of
 from metalswarm.commands.report.page import render_page
 from metalswarm.commands.status.report import Check
@@ -72,7 +73,9 @@ def test_the_headline_names_the_worst(tmp_path: Path) -> None:
     held = replace(fleet, hosts={**fleet.hosts, name: replace(fleet.hosts[name], hold="new fan")})
     failed = [replace(log[0], error="no answer"), *log[1:]]
     running = [replace(log[-1], ended=None), *log[:-1]]
-    old = replace(found, hosts={**found.hosts, name: replace(found.hosts[name], certificate="2026-12-26")})
+    old = replace(
+        found, hosts={**found.hosts, name: replace(found.hosts[name], upkeep=(Problem("it expires", "renew it"),))}
+    )
     pages = {
         "12 servers, all in order": page_of(fleet, found, log, {}, NOW),
         "11 of 12 servers in order, 1 on hold": page_of(held, found, log, {}, NOW),
@@ -83,7 +86,7 @@ def test_the_headline_names_the_worst(tmp_path: Path) -> None:
     assert [page.headline for page in pages.values()] == [*pages]
     said = {title: render_page(page) for title, page in pages.items()}
     assert f"BootDevice {log[0].subject}: no answer" in said["12 servers in order, but the last update failed"]
-    assert "ends in 2 days" in said["12 servers in order, and 1 other finding"]
+    assert f"{name}: it expires" in said["12 servers in order, and 1 other finding"]
 
 
 def brightness(colour: str) -> float:
