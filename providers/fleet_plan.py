@@ -75,7 +75,7 @@ class FleetPlanProvider(HostResource):
         if refusal := downgrade_refusal(plain(olds or {}), wanted.fleet.limits.downgrade):
             return CheckResult(news, [CheckFailure("", refusal)])
         last = read_plan(plain(olds or {}), wanted.fleet)
-        used = process.consents.for_plan(last, wanted.written)
+        used = process.judge_consents(last, wanted.written)
         last, wanted = (replace(one, used_consents=carried_over(one.written, used)) for one in (last, wanted))
         compare_with_other_stacks(last.fleet, wanted.fleet)
         new, judgements = _judge(last, wanted)

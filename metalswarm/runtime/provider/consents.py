@@ -10,7 +10,7 @@ from metalswarm.cluster.consents import Used, after_success, all_given, with_ren
 from metalswarm.cluster.fleet_plan import FleetPlan
 from metalswarm.cluster.stored_consents import pending_deletions, stored_consents, used_by_unknown_update
 from metalswarm.errors import MetalError, SettingsError
-from metalswarm.runtime.command.saved_state import read_revealed_state, read_state
+from metalswarm.runtime.command.saved_state import read_state
 from metalswarm.settings.spec import Fleet
 
 __all__ = ["Consents"]
@@ -36,11 +36,12 @@ class Consents:
         return self._used
 
     def valid(self, written: Fleet) -> Fleet:
-        """Return the settings without the used consents. Without a plan or a state, no consent is valid."""
+        """Return the settings without the used consents.
+
+        If the state cannot be read, :meth:`for_plan` decides later. An update without the plan is refused then.
+        """
         if self._used is None:
-            given = all_given(written)
-            stored = _read(written.owner, reveal=True) if given else {}
-            self._written, self._used = written, given if stored is None else stored
+            self._written, self._used = written, (_read(written.owner) if all_given(written) else None) or {}
         return without_used(written, self._used)
 
     def at_success(self, owner: str) -> dict[str, Any]:
@@ -67,12 +68,9 @@ class Consents:
             raise
 
 
-def _read(owner: str, *, reveal: bool = False) -> Used | None:
-    """Return None if the state cannot be read.
-
-    :param reveal: also decrypt the settings of an earlier release.
-    """
+def _read(owner: str) -> Used | None:
+    """Return None if the state cannot be read."""
     try:
-        return stored_consents((read_revealed_state if reveal else read_state)(owner))
+        return stored_consents(read_state(owner))
     except SettingsError:
         return None

@@ -32,10 +32,13 @@ from metalswarm.runtime.provider.unsaved import Unsaved
 from metalswarm.settings.data_folder import DataFolder
 
 if TYPE_CHECKING:
+    from metalswarm.cluster.consents import Used
+    from metalswarm.cluster.fleet_plan import FleetPlan
     from metalswarm.context import Context
     from metalswarm.machine.records import HostRecords
     from metalswarm.pki.authority import Authority
     from metalswarm.settings.access import Access
+    from metalswarm.settings.spec import Fleet
 
 __all__ = ["ProviderProcess", "process"]
 
@@ -155,7 +158,7 @@ class ProviderProcess:
             if self._ctx is None:
                 stack, unencrypted = RUN.stack_of(owner), partial(read_unencrypted, owner)
                 fleet = load_fleet(self.document(), root=Path.cwd(), owner=owner, stack=stack, unencrypted=unencrypted)
-                fleet = self.consents.valid(fleet)
+                self._written, fleet = fleet, self.consents.valid(fleet)
                 run = Run(
                     cancel=self.session.cancel_event(),
                     progress=self._progress,
@@ -195,6 +198,14 @@ class ProviderProcess:
                 serving = [one.name for one in fleet.hosts.values() if one.power == "on" and not (one.hold or one.lost)]
                 self.slots.trials.resume(fleet.data(Path.cwd()).records / "unchecked", serving)
             return self._ctx
+
+    def judge_consents(self, last: FleetPlan, written: Fleet) -> Used:
+        """Return the used consents, and take them out of the context if a refresh has opened it already."""
+        used = self.consents.for_plan(last, written)
+        with self._lock:
+            if self._ctx is not None:
+                self._ctx = replace(self._ctx, fleet=self.consents.valid(self._written))
+        return used
 
     def _progress(self, line: str) -> None:
         self.update_log.progress(self.session.current_urn(), line)

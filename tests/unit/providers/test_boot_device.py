@@ -130,7 +130,7 @@ def identified(inputs, **changes):
     return {**inputs, "serial": "S1", "uuid": "", "macs": [], **changes}
 
 
-def test_other_metal_under_the_name_is_refused_until_the_generation_is_raised(inputs, born, told) -> None:
+def test_other_metal_under_the_name_is_refused_until_the_generation_is_raised(begin, inputs, born, told) -> None:
     before = identified(born)
     with pytest.raises(PlanRefused) as refused:
         PROVIDER.diff("n1/g1", before, identified(inputs, serial="S2"))
@@ -143,7 +143,13 @@ def test_other_metal_under_the_name_is_refused_until_the_generation_is_raised(in
     assert PROVIDER.diff("n1/g1", before, {**identified(inputs, serial="S2"), "generation": 2.0}).replaces
     assert "n1" in process._replaced
 
-    PROVIDER.diff("n1/g1", before, {**identified(inputs, serial="S2"), "override": ["identity"]})
+    waived = {**identified(inputs, serial="S2"), "override": ["identity"]}
+    with pytest.raises(PlanRefused):  # the inputs keep a waiver that the valid settings no longer have
+        PROVIDER.diff("n1/g1", before, waived)
+    wanted = document()
+    wanted["clusters"]["blue"]["override"] = ["identity"]
+    begin(wanted)
+    PROVIDER.diff("n1/g1", before, waived)
     assert told.warnings == [
         "identity overridden: n1: the inventory describes another server under this name (serial S1 became S2)"
     ]

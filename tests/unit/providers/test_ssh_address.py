@@ -62,7 +62,7 @@ def test_two_stacks_may_use_the_same_private_addresses(tmp_path):
 
 
 def test_a_name_that_does_not_resolve_is_no_sign_of_a_dead_host(tmp_path, monkeypatch):
-    def unknown(*_):
+    def unknown(*_, **__):
         raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
 
     monkeypatch.setattr(socket, "getaddrinfo", unknown)
