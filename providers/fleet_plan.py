@@ -75,8 +75,7 @@ class FleetPlanProvider(HostResource):
         if refusal := downgrade_refusal(plain(olds or {}), wanted.fleet.limits.downgrade):
             return CheckResult(news, [CheckFailure("", refusal)])
         last = read_plan(plain(olds or {}), wanted.fleet)
-        used = process.judge_consents(last, wanted.written)
-        last, wanted = (replace(one, used_consents=carried_over(one.written, used)) for one in (last, wanted))
+        last, wanted = _with_used_consents(last, wanted)
         compare_with_other_stacks(last.fleet, wanted.fleet)
         new, judgements = _judge(last, wanted)
         old = _formed(last, new, judgements)
@@ -108,9 +107,8 @@ class FleetPlanProvider(HostResource):
         refused += [CheckFailure("", reason) for feature in FEATURES for reason in feature.refusals(*fleets, again)]
         kept: dict[str, Any] = {name: news[name] for name in ("owner", "secrecy") if name in news}
         kept[RELEASE] = this_release()
-        refused = [CheckFailure("", process.consents.explained(failure.reason)) for failure in refused]
         # For policy packs, which see only the inputs.
-        return CheckResult({**kept, **encode(new), **({REINSTALLS: again} if again else {})}, refused)
+        return CheckResult({**kept, **encode(new), **({REINSTALLS: again} if again else {})}, _explained(refused))
 
     def diff(self, id_: str, olds: dict[str, Any], news: dict[str, Any]) -> DiffResult:
         # After a refresh, the engine compares with the stored inputs, which may be of an earlier release too.
@@ -189,6 +187,16 @@ class FleetPlanProvider(HostResource):
     def _changing(self, *_: object) -> AbstractContextManager[dict[str, Any]]:
         """Note nothing: after a killed run there is nothing to repeat."""
         return nullcontext({})
+
+
+def _with_used_consents(last: Plan, wanted: Plan) -> tuple[Plan, ...]:
+    """Return both plans as of now, so that using up a consent is no change between them."""
+    used = process.judge_consents(last, wanted.written)
+    return tuple(replace(plan, used_consents=carried_over(plan.written, used)) for plan in (last, wanted))
+
+
+def _explained(refused: list[CheckFailure]) -> list[CheckFailure]:
+    return [CheckFailure("", process.consents.explained(failure.reason)) for failure in refused]
 
 
 def _judge(old: Plan, wanted: Plan) -> tuple[Plan, Mapping[str, Judgement]]:
