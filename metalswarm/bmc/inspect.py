@@ -26,8 +26,7 @@ from metalswarm.bmc.pool import BmcCredentials
 from metalswarm.bmc.rmcp import login as rakp
 from metalswarm.bmc.rmcp.login import LoginRefused, Privilege
 from metalswarm.bmc.rmcp.packets import (
-    SUITE_3,
-    SUITE_17,
+    SUITES,
     CipherSuite,
     FrameRejected,
     Payload,
@@ -46,7 +45,7 @@ from metalswarm.errors import BmcFault
 from metalswarm.settings.access import BmcAddress
 from metalswarm.wait import Deadline
 
-__all__ = ["SUITES", "SUITE_0", "BmcInspection", "LoggedIn", "PreLoginProbe", "inspect_bmc"]
+__all__ = ["SUITE_0", "BmcInspection", "LoggedIn", "PreLoginProbe", "inspect_bmc"]
 
 
 SUITE_0 = CipherSuite(0, 0, 0, 0, "sha1", 0)
@@ -142,10 +141,6 @@ class PreLoginProbe:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         self._wire.close()
-
-
-SUITES = (SUITE_3, SUITE_17)
-"""Cipher suites used for logins, in order of preference."""
 
 
 @dataclass(frozen=True)

@@ -7,6 +7,7 @@ import threading
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, closing, contextmanager, nullcontext
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Protocol
 
@@ -25,7 +26,7 @@ from metalswarm.bmc.redfish.client import RedfishBmc, Service
 from metalswarm.bmc.redfish.connection import RedfishConnection
 from metalswarm.bmc.redfish.http import Http, Trust
 from metalswarm.bmc.redfish.users import RedfishPasswordLogin
-from metalswarm.bmc.rmcp.packets import SUITE_3, SUITE_17, CipherSuite
+from metalswarm.bmc.rmcp.packets import SUITES, CipherSuite
 from metalswarm.bmc.rmcp.session import Session
 from metalswarm.bmc.rmcp.udp import Endpoint, Unreachable, resolve
 from metalswarm.errors import BmcError, BmcFault
@@ -55,7 +56,7 @@ class BmcPool:
     :param timeout: seconds without any answer until a BMC counts as unreachable; default: the deadline. 15 s nearly
         always suffice, even if one datagram in five is lost. A BMC that has answered is asked until the deadline.
     :param interval: seconds between two commands to one BMC.
-    :param suites: cipher suites in order of preference.
+    :param suites: cipher suites in order of preference. The one that has worked with a BMC comes first from then on.
     :param records: journal of changed passwords; None without one.
     :param root: folder for relative paths of certificates; default: the current folder.
     :param others: BMCs of the settings, to find out if a refused login is wrong for one BMC or for all.
@@ -71,7 +72,7 @@ class BmcPool:
         per_subnet: int,
         timeout: float = math.inf,
         interval: float = 0.05,
-        suites: Sequence[CipherSuite] = (SUITE_3, SUITE_17),
+        suites: Sequence[CipherSuite] = SUITES,
         records: Records | None = None,
         root: Path | None = None,
         memory: Path | None = None,
@@ -84,6 +85,7 @@ class BmcPool:
         self._timeout = timeout
         self._interval = interval
         self._suites = tuple(suites)
+        self._working_suites: dict[Endpoint, CipherSuite] = {}
         self._failed_logins = FailedLogins()
         self._records = records
         self._root = root or Path.cwd()
@@ -264,7 +266,12 @@ class BmcPool:
     def _session(self, address: BmcAddress, login: BmcLogin, endpoint: Endpoint, deadline: Deadline) -> IpmiSession:
         if address.driver is IpmiDriver.PYGHMI:
             return PyghmiSession(address, login, endpoint, deadline)
-        return Session(address, login, endpoint, deadline, suites=self._suites)
+        return self._own_session(address, login, endpoint, deadline)
+
+    def _own_session(self, address: BmcAddress, login: BmcLogin, endpoint: Endpoint, deadline: Deadline) -> Session:
+        suites = sorted(self._suites, key=lambda suite: suite != self._working_suites.get(endpoint))
+        remember = partial(self._working_suites.__setitem__, endpoint)
+        return Session(address, login, endpoint, deadline, suites=suites, on_login=remember)
 
     def _http(self, address: BmcAddress, endpoint: Endpoint, deadline: Deadline) -> Http:
         trust = Trust(address.fingerprint, self._root / address.ca if address.ca else None)
@@ -306,7 +313,7 @@ class BmcPool:
         if address.protocol is BmcProtocol.IPMI:
             return IpmiPasswordLogin(
                 address,
-                lambda named, login: Session(named, login, endpoint, deadline, suites=self._suites),
+                lambda named, login: self._own_session(named, login, endpoint, deadline),
                 deadline,
                 timeout=self._timeout,
                 pace=pace,

@@ -268,12 +268,12 @@ def test_one_cipher_suite_is_enough(rack: Rack, suite: int) -> None:
 
 
 def test_a_cipher_suite_that_gets_no_answer_is_told_apart_from_a_slow_bmc(rack: Rack) -> None:
-    rack.add("n1").faults.set(*kind_named("suite-17-silent").rules())
+    rack.add("n1").faults.set(*kind_named("suite-3-silent").rules())
     found = rack.examine(seconds=60)["n1"]
     (finding,) = found.findings
     assert finding.code == "suite-silent"
     assert "waits 4.5 s" in finding.what or "waits 4.6 s" in finding.what
-    assert (found.checks["session"].good, found.checks["suites"].state) == (True, "17")
+    assert (found.checks["session"].good, found.checks["suites"].state) == (True, "3")
 
 
 def test_dead_bmcs_are_told_apart_and_keep_nobody_waiting(rack: Rack) -> None:

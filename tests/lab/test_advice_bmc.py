@@ -81,7 +81,7 @@ class Case:
     :ivar how: arguments of the fault.
     :ivar look: where the advice sends a person who must repair the BMC.
     :ivar deadlines: shorter deadlines, so that a test ends soon.
-    :ivar noticed: the command meets the fault; cipher suite 3 is tried first.
+    :ivar noticed: the command meets the fault; cipher suite 17 is tried first.
     """
 
     kind: str
@@ -107,9 +107,9 @@ WITHOUT_ADVICE = (
     Case("udp-double"),
     Case("frozen"),
     Case("burst", how={"count": 3}),
-    Case("suite-3-only", noticed=False),
-    Case("suite-17-only"),
-    Case("suite-17-silent"),
+    Case("suite-3-only"),
+    Case("suite-17-only", noticed=False),
+    Case("suite-3-silent"),
     Case("power-lag", start),
     Case("boot-device-expires", reinstall),
 )

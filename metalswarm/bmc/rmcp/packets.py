@@ -11,6 +11,7 @@ from enum import IntEnum
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 
 __all__ = [
+    "SUITES",
     "SUITE_3",
     "SUITE_17",
     "CipherSuite",
@@ -58,6 +59,8 @@ class CipherSuite:
 
 SUITE_3 = CipherSuite(3, 1, 1, 1, "sha1", 12)
 SUITE_17 = CipherSuite(17, 3, 4, 1, "sha256", 16)
+SUITES = (SUITE_17, SUITE_3)
+"""Cipher suites used for logins, in order of preference."""
 
 
 _RMCP = bytes((0x06, 0x00, 0xFF, 0x07))

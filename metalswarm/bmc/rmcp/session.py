@@ -11,8 +11,7 @@ from metalswarm.bmc.errors import advice, failure, more_time
 from metalswarm.bmc.rmcp import login as rakp
 from metalswarm.bmc.rmcp.login import Handshake, LoginRefused, NoAnswer, Privilege, Status, close_session, resend_times
 from metalswarm.bmc.rmcp.packets import (
-    SUITE_3,
-    SUITE_17,
+    SUITES,
     CipherSuite,
     FrameRejected,
     Reply,
@@ -88,6 +87,8 @@ _RAKP_TIMES = 2.0
 # Some BMCs do not answer a cipher suite that they do not support. After these seconds the next one is tried. Each round
 # of all suites takes twice as long as the last, because the BMC may only be slow.
 _SUITE_WAIT = 4.5
+# Others accept a suite and then fall silent. The next one is tried after so many logins; one may just be a lost packet.
+_BROKEN_AFTER = 2
 # Seconds to wait for the answer to a request that is sent only once.
 _ONCE_WAIT = 3.0
 _NO_SLOT_PAUSE = 2.0
@@ -122,7 +123,9 @@ class Session:
 
     :param endpoint: resolved `address`.
     :param deadline: ends the login and every request.
-    :param suites: cipher suites in order of preference; the next is tried if the BMC refuses one.
+    :param suites: cipher suites in order of preference; the next is tried if one fails, but never after a wrong
+        password, which would count twice towards a lockout.
+    :param on_login: called with the suite that has worked.
     :param kg: the BMC key, if the BMC has one besides the user's password.
     :param random: source of random bytes; tests replace it.
     :ivar former: sessions to close again after the next successful login.
@@ -136,7 +139,8 @@ class Session:
         endpoint: Endpoint,
         deadline: Deadline,
         *,
-        suites: Sequence[CipherSuite] = (SUITE_3, SUITE_17),
+        suites: Sequence[CipherSuite] = SUITES,
+        on_login: Callable[[CipherSuite], None] = lambda suite: None,
         kg: bytes | None = None,
         random: Callable[[int], bytes] = os.urandom,
     ) -> None:
@@ -148,6 +152,7 @@ class Session:
         self._deadline = deadline
         self._run = deadline.run
         self._suites = tuple(suites)
+        self._on_login = on_login
         self._random = random
         self._tried: list[str] = []
         self._console_id = 0
@@ -208,17 +213,21 @@ class Session:
     def _login(self, limit: Deadline) -> None:
         refused_slot: LoginRefused | None = None
         suites = list(self._suites)
-        attempt = mixed_up = silent = 0
+        attempt = mixed_up = silent = broken = 0
+        refusals: list[LoginRefused] = []
         while not limit.passed:
             wait = _RAKP_WAIT[attempt % len(_RAKP_WAIT)]
             attempt += 1
             title = f"login {attempt}, suite {suites[0].number}"
             began = self._run.clock()
             suite_wait = _SUITE_WAIT * 2.0 ** (silent // len(suites))
+            if attempt == 1:  # a short deadline must leave time for the other suite
+                suite_wait = min(suite_wait, limit.remaining / 2)
             try:
                 self._attempt(suites[0], limit, wait, suite_wait if len(suites) > 1 else None)
                 self._set_privilege(limit)
                 self._close_former()
+                self._on_login(suites[0])
                 return
             except NoAnswer as error:
                 self._tried.append(f"{title}: {error}")
@@ -227,6 +236,8 @@ class Session:
                     silent += 1
                     suite = suites[0].number
                     self.unanswered[suite] = self.unanswered.get(suite, 0.0) + self._run.clock() - began
+                broken += not error.before_suite
+                if error.before_suite or broken == _BROKEN_AFTER:
                     suites.append(suites.pop(0))
             except LoginRefused as error:
                 self._tried.append(f"{title}: {error}")
@@ -242,10 +253,9 @@ class Session:
                     error.status in (Status.INVALID_ROLE, Status.ROLE_REFUSED) and self._privilege > Privilege.OPERATOR
                 ):
                     self._privilege = Privilege.OPERATOR
-                elif error.message.startswith("Open Session") and len(suites) > 1:
-                    suites.pop(0)
                 else:
-                    raise refusal(self._address, error, self._tried) from None
+                    refusals.append(error)
+                    self._give_up_suite(suites, refusals)
         if refused_slot:
             raise refusal(self._address, refused_slot, self._tried)
         busy, said_at = self._busy
@@ -267,6 +277,19 @@ class Session:
             seen=self._tried[-1] if self._tried else "nothing was sent; the deadline had passed",
             next_step=self.more_time(limit),
         )
+
+    def _give_up_suite(self, suites: list[CipherSuite], refusals: Sequence[LoginRefused]) -> None:
+        """Drop the first suite after its refusal. A BMC may grant other privileges with each suite.
+
+        :raises BmcError: no suite is left, or the credentials are wrong.
+        """
+        errors = [refusal(self._address, refused, self._tried) for refused in refusals]
+        if errors[-1].fault is BmcFault.AUTH:
+            raise errors[-1] from None
+        if len(suites) == 1:
+            raise next((error for error in reversed(errors) if error.fault is not BmcFault.SUITE), errors[-1]) from None
+        suites.pop(0)
+        self._privilege = Privilege.ADMINISTRATOR
 
     def _attempt(self, suite: CipherSuite, limit: Deadline, wait: float, open_wait: float | None) -> None:
         assert self._wire

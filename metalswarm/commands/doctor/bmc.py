@@ -160,7 +160,7 @@ def _session_findings(seen: BmcStatus) -> Iterator[Finding]:
         yield Finding(
             "suites",
             "suite-silent",
-            f"a login with cipher suite {suite} gets no answer, not even a refusal. Every login waits {waited:.1f} s "
+            f"a login with cipher suite {suite} gets no answer, not even a refusal. Each run waits {waited:.1f} s "
             f"for it before it uses suite {first.suite}, which works",
             f"update the BMC's firmware, or enable suite {suite} on its LAN channel. Until then, keep "
             f"`deadlines.bmc` in the stack file well above {waited:.1f} s",

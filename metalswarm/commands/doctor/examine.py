@@ -8,11 +8,12 @@ from functools import partial
 
 from metalswarm.advice import not_root
 from metalswarm.bmc.errors import failure
-from metalswarm.bmc.inspect import SUITE_0, SUITES, BmcInspection, LoggedIn, inspect_bmc
+from metalswarm.bmc.inspect import SUITE_0, BmcInspection, LoggedIn, inspect_bmc
 from metalswarm.bmc.interface import Bmc, Health, Power, worst
 from metalswarm.bmc.limits import SessionLimits
 from metalswarm.bmc.mailbox import Mailbox
 from metalswarm.bmc.pool import BmcPool
+from metalswarm.bmc.rmcp.packets import SUITES
 from metalswarm.bmc.rmcp.udp import Unreachable
 from metalswarm.commands.doctor.certificates import observe_expiries
 from metalswarm.commands.doctor.exposure import find_exposed

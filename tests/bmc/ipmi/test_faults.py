@@ -143,7 +143,7 @@ def test_a_full_bmc_is_tried_again_and_named_when_it_stays_full(start):
     assert error.fault is BmcFault.NO_SLOT
     assert "monitoring" in error.next_step
     assert len(error.tried) > 1
-    assert f"tried: {len(error.tried)}x login, suite 3: " in str(error)
+    assert f"tried: {len(error.tried)}x login, suite 17: " in str(error)
     assert [kind for kind, _ in responder.log].count(OPEN) < 20
     no_session_left(responder)
 
@@ -153,7 +153,7 @@ def test_a_full_bmc_is_tried_again_and_named_when_it_stays_full(start):
     [
         ("suite-17-only", (SUITE_3, SUITE_17), 17),
         ("suite-3-only", (SUITE_17, SUITE_3), 3),
-        ("suite-17-silent", (SUITE_3, SUITE_17), 17),
+        ("suite-3-silent", (SUITE_17, SUITE_3), 3),
     ],
 )
 def test_another_cipher_suite_is_tried(start, kind, asked, got):
@@ -163,6 +163,16 @@ def test_another_cipher_suite_is_tried(start, kind, asked, got):
         bmc.power_on()
     assert responder.executed == [ON]
     assert responder.last_suite == got
+
+
+def test_a_bmc_that_ignores_suite_17_meets_a_short_deadline_and_is_not_asked_for_it_again(start):
+    responder, pool = start(), make_pool()
+    arm(responder, "suite-3-silent")
+    with pool.open(address_of(responder), deadline=Run().deadline(4)) as bmc:
+        assert bmc.power() is Power.OFF
+    responder.log.clear()
+    with pool.open(address_of(responder), deadline=Run().deadline(60)):
+        assert (responder.last_suite, [kind for kind, _ in responder.log].count(OPEN)) == (3, 1)
 
 
 def test_no_common_cipher_suite_is_named_after_one_try_each(start):

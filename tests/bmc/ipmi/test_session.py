@@ -9,6 +9,7 @@ import time
 import pytest
 
 from lab.bmc.responder import Responder
+from lab.faults.rules import Action, Rule
 from metalswarm.bmc.rmcp.login import Privilege
 from metalswarm.bmc.rmcp.packets import SUITE_3, SUITE_17, Request
 from metalswarm.bmc.rmcp.session import NoReply, Session
@@ -57,12 +58,32 @@ def test_login_request_close(start, suite):
         session.request(STATUS, Run().deadline(2))
 
 
-def test_the_next_suite_is_taken_when_the_bmc_refuses_the_first(start):
-    responder = start(suites=frozenset({17}))
-    session = session_on(responder)
+@pytest.mark.parametrize(("offered", "used"), [({3, 17}, SUITE_17), ({17}, SUITE_17), ({3}, SUITE_3)])
+def test_suite_3_is_taken_only_when_the_bmc_refuses_suite_17(start, offered, used):
+    session = session_on(start(suites=frozenset(offered)))
     session.login(timeout=5)
-    assert session.suite == SUITE_17
+    assert session.suite == used
     session.close()
+
+
+def test_suite_3_is_taken_when_logins_with_suite_17_get_stuck(start):
+    responder = start()
+    responder.faults.set(Rule("out:rakp3", Action.DROP, count=2))
+    session = session_on(responder, 30)
+    session.login(timeout=30)
+    assert session.suite == SUITE_3
+    session.close()
+
+
+def test_a_wrong_password_is_not_repeated_with_the_other_suite(start):
+    responder = start()
+    assert refused(session_on(responder, password="wrong-one")).fault is BmcFault.AUTH
+    assert [kind for kind, _ in responder.log].count(RAKP1) == 1
+
+
+def test_a_refused_privilege_is_named_although_the_other_suite_is_refused_too(start):
+    error = refused(session_on(start(suites=frozenset({17}), highest_role=2)))
+    assert error.fault is BmcFault.PRIVILEGE
 
 
 def test_no_common_suite_is_named(start):
