@@ -78,3 +78,19 @@ def test_only_an_update_with_changes_points_to_its_progress(stack) -> None:
     preview, _, _ = stack.run("up", "--yes", "--stack", "dev").expect().output.partition("Updating (dev)")
     assert watch in preview
     assert watch not in stack.run("up", "--yes", "--stack", "dev").expect().output
+
+
+def test_an_override_works_once_and_again_after_the_printed_edit(stack) -> None:
+    def reinstalling(generation: int, **limits) -> dict:
+        hosts = {name: {"generation": generation} for name in ("n1", "n2")}
+        return edit(hosts=hosts, override=["tolerance"]) | {"limits": limits}
+
+    ask(stack, three_managers(), up=True).expect()
+    ask(stack, reinstalling(2), up=True).expect()
+    stack.run("refresh", "--yes", "--stack", "dev").expect()
+    renewal = "used up that consent, set `limits.renew: [override/blue/tolerance@2]` in the stack file"
+    assert renewal in ask(stack, reinstalling(3)).expect(ok=False).output
+    harmless = ask(stack, reinstalling(2), up=True).expect()
+    assert (set(harmless.changes), "tolerance" in harmless.output) == ({"same"}, False)
+    assert renewal in ask(stack, reinstalling(3)).expect(ok=False).output
+    assert "tolerance overridden" in ask(stack, reinstalling(3, renew=["override/blue/tolerance@2"])).expect().output

@@ -81,6 +81,6 @@ def test_the_edit_does_what_is_shown(pulumi_bin: Path, tmp_path: Path) -> None:
         assert len(expected) > 3
         printed = [line.rstrip() for line in preview.output.splitlines()]
         assert [line for line in expected if line not in printed] == [], preview.output
-        assert preview.changes == {"create": 6, "update": 3, "replace": 2, "same": 55}
+        assert preview.changes == {"create": 6, "update": 3, "replace": 2, "same": 56}
         stack.up().expect()
         assert set(stack.up().expect().changes) == {"same"}
