@@ -13,6 +13,7 @@ from lab.mirror import ensure_packages, index_repository
 from lab.process import put_link
 from metalswarm.docker.package import RUNTIME_RULE
 from metalswarm.wait import Run
+from tests.lab.advice import advice_of, parts_of
 from tests.lab.labs import small_lab
 from tests.lab.rolling import BOOT, WORKERS, offer_newer, sampled, seen
 from tests.lab.stack import LabStack, busybox_image, replicated_service
@@ -22,6 +23,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
 COVERS = (
     "metalswarm/docker/package.py",
     "metalswarm/features/bios",
+    "metalswarm/docker/fixes.py",
     "metalswarm/features/upgrade",
     "metalswarm/machine/bios.py",
 )
@@ -87,6 +89,25 @@ def test_an_upgrade_takes_the_hosts_in_turn_and_keeps_the_engine(stack: LabStack
     assert seen(stack, version + "docker.io") == engines
     assert rebooted(stack, boots) == {"n3"}
     assert "deleted" not in stack.ssh("n2", "readlink /proc/$(pidof containerd)/exe")
+
+
+def test_pending_fixes_fail_status_and_its_advice_installs_them_in_turn(stack: LabStack) -> None:
+    """The upgrade has left the engine of the workers. The manager lacks only the fix of containerd."""
+    hosts, show = ("n1", *WORKERS), "dpkg-query --show --showformat '${Version} ' docker.io containerd"
+    pin = r"printf 'Package: docker.io\nPin: version *+lab1\nPin-Priority: -1\n' >/etc/apt/preferences.d/engine"
+    stack.ssh("n1", f"{pin}; apt-get -qq update")
+    done = stack.metalswarm("status", "--stack", "dev")
+    assert done.returncode == 1
+    assert "n1: fixes of Docker's packages are pending: containerd " in done.stdout
+    assert "n2, n3: fixes of Docker's packages are pending: docker.io " in done.stdout
+    assert parts_of(advice_of(done.stdout).replace(" --stack dev", "")) == [("pulumi up --refresh",)]
+    assert set(stack.preview().expect().changes) == {"same"}, "only a refresh finds them"
+    with replicated_service(stack, replicas=1), sampled(stack) as samples:
+        stack.up("--refresh").expect()
+    assert max(map(len, samples.away)) == 1, samples.away
+    assert [stack.ssh(name, show).count("+lab1") for name in hosts] == [1, 2, 2]
+    assert "deleted" not in stack.ssh("n1", "readlink /proc/$(pidof containerd)/exe")
+    assert set(seen(stack, "apt-mark showhold").values()) == {"docker.io"}
     assert needing_reboot(stack) == set()
     assert set(stack.up("--refresh").expect().changes) == {"same"}
 
