@@ -48,7 +48,7 @@ def _names(fleet: Fleet) -> Iterator[str]:
     for key in _LIMITS:
         yield from (f"{key}/{entry}" for entry in getattr(fleet.limits, key))
     for cluster in fleet.clusters.values():
-        yield from (f"override/{cluster.name}/{rule}" for rule in cluster.override if rule not in _LASTING_RULES)
+        yield from (f"override/{cluster.id}/{rule}" for rule in cluster.override if rule not in _LASTING_RULES)
     for host in (*fleet.hosts.values(), *fleet.unmanaged.values()):
         if host.blank:
             yield _blank(fleet, host.name)
@@ -100,7 +100,7 @@ def without_used(fleet: Fleet, used: Used) -> Fleet:
     return replace(
         fleet,
         limits=replace(fleet.limits, **{key: left(key, getattr(fleet.limits, key)) for key in _LIMITS}),  # type: ignore[arg-type]
-        clusters={id_: replace(one, override=left(f"override/{one.name}", one.override)) for id_, one in clusters},
+        clusters={id_: replace(one, override=left(f"override/{one.id}", one.override)) for id_, one in clusters},
         hosts={name: without_own(host) for name, host in fleet.hosts.items()},
         unmanaged={name: without_own(host) for name, host in fleet.unmanaged.items()},
         blank_by_default=(),
@@ -138,7 +138,7 @@ def with_renewal(text: str, fleet: Fleet, used: Used) -> str:
     inherited = {name.removeprefix(_INHERITED) for name in _used_up(fleet, used) if name.startswith(_INHERITED)}
 
     def complete(edit: re.Match[str]) -> str:
-        asked = [name for path, values in _SETTING.findall(edit[0]) for name in _asked_for(path, values)]
+        asked = [name for path, values in _SETTING.findall(edit[0]) for name in _asked_for(fleet, path, values)]
         if entries := renewals(fleet, used, asked):
             renewal = f"set `limits.renew: [{', '.join(entries)}]` in the stack file"
             return f"{edit[0]} and, because an earlier update has used up that consent, {renewal}"
@@ -149,13 +149,14 @@ def with_renewal(text: str, fleet: Fleet, used: Used) -> str:
     return text if "`limits.renew: " in text else _EDIT.sub(complete, text)
 
 
-def _asked_for(path: str, values: str) -> list[str]:
+def _asked_for(fleet: Fleet, path: str, values: str) -> list[str]:
     """Return the names of the consents that an edit gives."""
     match path.split("."):
         case ["limits", key] if key in _LIMITS:
             return [f"{key}/{entry}" for entry in values.split(", ")]
         case ["clusters", cluster, "override"]:
-            return [f"override/{cluster}/{rule}" for rule in values.split(", ")]
+            id_ = next((one.id for one in fleet.clusters.values() if one.name == cluster), cluster)
+            return [f"override/{id_}/{rule}" for rule in values.split(", ")]
         case ["hosts", host, "blank" | "fence" as key] if values in ("true", Fence.CONFIRMED):
             return [f"{key}/{host}"]
     return []
