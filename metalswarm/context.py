@@ -252,6 +252,7 @@ class Context:
         revoked_keys: Callable[[], Mapping[str, str]] = dict,
         saved_members: Callable[[], Mapping[str, Any]] = dict,
         knows: Callable[[str], bool] = lambda host: False,
+        complete_advice: Callable[[str], str] = str,
     ) -> Context:
         """Make a context. Connections are made at first use.
 
@@ -278,6 +279,7 @@ class Context:
             known_guid,
             revoked_keys=revoked_keys,
             saved_members=saved_members,
+            complete_advice=complete_advice,
         )
 
     @property

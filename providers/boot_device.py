@@ -85,7 +85,7 @@ class BootDeviceProvider(HostResource):
         return super().diff(id_, olds, news)
 
     def _waives_identity(self, spec: dict[str, Any]) -> bool:
-        """The inputs keep a waiver that is used up. With `--target`, the engine may leave out the plan."""
+        """Ask the valid settings too, because the inputs keep a waiver that is used up."""
         if not waives(spec.get("override", ()), Rule.IDENTITY):
             return False
         plan = process.preview.planned()

@@ -6,6 +6,7 @@ import json
 import sys
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -81,7 +82,7 @@ def observe_stack(
     :param hosts: names; default: every host in a pool.
     :param patient: wait longer for the sensors of slow BMCs.
     """
-    from metalswarm.cluster.consents import describe_consents
+    from metalswarm.cluster.consents import describe_consents, with_renewal
     from metalswarm.cluster.stored_consents import stored_consents
     from metalswarm.cluster.stored_resources import other_name
     from metalswarm.commands.status.hardware import PATIENT_SECONDS, QUICK_SECONDS
@@ -104,12 +105,13 @@ def observe_stack(
             installing=last.installing,
             sensor_seconds=PATIENT_SECONDS if patient else QUICK_SECONDS,
         )
+    used = stored_consents(last.state)
     found = replace(
         seen,
         stacks=seen.stacks if last.updating else tuple(_with_unfinished(seen.stacks, last)),
-        reminder=describe_consents(last.fleet.limits, ctx.fleet.limits),
-        used_consents=stored_consents(last.state),
-        complete_advice=ctx.complete_advice,
+        reminder=describe_consents(last.fleet.limits, used),
+        used_consents=used,
+        complete_advice=partial(with_renewal, fleet=last.fleet, used=used),
         # It may have begun since.
         updating=seen.updating or is_locked(last.fleet.data(project_folder()).lock),
         note=last.note,

@@ -107,16 +107,14 @@ def without_used(fleet: Fleet, used: Used) -> Fleet:
     )
 
 
-def describe_consents(written: Limits, valid: Limits) -> str:
-    """Return a line about the consents in `limits`; empty without any.
-
-    :param valid: the same without the used ones.
-    """
+def describe_consents(limits: Limits, used: Used) -> str:
+    """Return a line about the consents in `limits`; empty without any."""
     notes = []
     for key in _LIMITS:
-        waiting = getattr(valid, key)
-        if used := [entry for entry in getattr(written, key) if entry not in waiting]:
-            notes.append(f"`limits.{key}`: an earlier update has used up {', '.join(used)}, which you can remove")
+        entries = getattr(limits, key)
+        waiting = [one for one in entries if limits.renewed.get(f"{key}/{one}", 1) > used.get(f"{key}/{one}", 0)]
+        if spent := [entry for entry in entries if entry not in waiting]:
+            notes.append(f"`limits.{key}`: an earlier update has used up {', '.join(spent)}, which you can remove")
         if waiting:
             notes.append(f"`limits.{key}`: the next update may use {', '.join(waiting)}")
     return "; ".join(notes)
@@ -135,6 +133,8 @@ def with_renewal(text: str, fleet: Fleet, used: Used) -> str:
 
     :param fleet: the settings as the user has written them.
     """
+    if not used or "`limits.renew: " in text:
+        return text
     inherited = {name.removeprefix(_INHERITED) for name in _used_up(fleet, used) if name.startswith(_INHERITED)}
 
     def complete(edit: re.Match[str]) -> str:
@@ -146,7 +146,7 @@ def with_renewal(text: str, fleet: Fleet, used: Used) -> str:
             return f"{edit[0]} (an earlier update has used up `defaults.blank`)"
         return edit[0]
 
-    return text if "`limits.renew: " in text else _EDIT.sub(complete, text)
+    return _EDIT.sub(complete, text)
 
 
 def _asked_for(fleet: Fleet, path: str, values: str) -> list[str]:

@@ -25,10 +25,8 @@ def stored_consents(state: Mapping[str, Any]) -> dict[str, int]:
     :param state: output of `pulumi stack export`.
     """
     resources = _resources(state)
-    plan, last = (
-        next((one["inputs"] for (kind, _), one in resources.items() if kind == wanted), {})
-        for wanted in ("FleetPlan", "UsedConsents")
-    )
+    inputs = {kind: one["inputs"] for (kind, _), one in resources.items()}
+    plan, last = inputs.get("FleetPlan", {}), inputs.get("UsedConsents", {})
     if "used_consents" not in plan:
         settings = plan.get("settings")
         return used_by_unknown_update(unpack(Fleet, settings), {}) if isinstance(settings, str) and settings else {}

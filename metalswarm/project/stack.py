@@ -7,7 +7,7 @@ import os
 import sys
 import tempfile
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import cache, cached_property, partial
 from pathlib import Path
 from typing import Any
@@ -267,9 +267,10 @@ def open_context(fleet: Fleet, credentials: Credentials, run: Run, stack: Stack 
         saved = saved_host_keys(state)
         keys = records.host_keys({*fleet.hosts, *saved}, saved)
     used = stored_consents(state)
-    opened = Context.open(
-        # The advice that ends an eviction has to name `fence` as long as the stack file has it.
-        without_used(fleet, {name: number for name, number in used.items() if not name.startswith("fence/")}),
+    # The advice that ends an eviction has to name `fence` as long as the stack file has it.
+    ignored = {name: number for name, number in used.items() if not name.startswith("fence/")}
+    return Context.open(
+        without_used(fleet, ignored) if ignored else fleet,
         credentials,
         run,
         folder=stack.folder,
@@ -279,8 +280,8 @@ def open_context(fleet: Fleet, credentials: Credentials, run: Run, stack: Stack 
         known_guid=lambda host: saved_guid(state or stack.state(), host),
         revoked_keys=lambda: saved_revocations(state),
         saved_members=cache(lambda: members_in(state)),
+        complete_advice=partial(with_renewal, fleet=fleet, used=used),
     )
-    return replace(opened, complete_advice=partial(with_renewal, fleet=fleet, used=used))
 
 
 def _local_host_keys(fleet: Fleet, records: HostRecords, error: SettingsError) -> HostKeys:

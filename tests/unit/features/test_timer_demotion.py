@@ -53,14 +53,15 @@ def test_the_timers_stay_until_the_node_loses_its_role(stack, machine, monkeypat
         PROVIDERS["SwarmNode"].delete_remote(manager)
     else:
         PROVIDERS["SwarmNode"].apply({**manager, "role": "worker"}, manager)
-    assert not any(machine.read_all(TIMER, SETTINGS))
+    assert not machine.read(TIMER)
+    assert b'"manager": false' in machine.read(SETTINGS), "a worker still reports its certificates"
 
 
-def test_a_host_that_was_demoted_by_hand_loses_them_at_once(stack, machine):
+def test_a_host_that_was_demoted_by_hand_reports_as_a_worker_at_once(stack, machine):
     stack.up(managed_by("n2"))
     machine.write(ROLE, "active false")
     stack.up(managed_by("n1"))
-    assert not machine.read(SETTINGS)
+    assert b'"manager": false' in machine.read(SETTINGS)
 
 
 def test_a_host_with_backups_reports_as_a_manager_until_it_is_a_worker(stack, machine):

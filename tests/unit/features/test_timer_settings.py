@@ -106,8 +106,8 @@ def test_only_the_managers_of_a_cluster_with_schedules_get_a_timer(tmp_path):
     assert hosts_with(with_timers(fleet, ["blue"], credentials()), "schedules") == ["n1"]
 
 
-def test_only_hosts_with_something_to_report_get_the_url(tmp_path):
-    assert hosts_with(cluster_with(tmp_path, notify="ops"), "notify") == ["n1"]
+def test_only_members_and_keepers_get_the_url(tmp_path):
+    assert hosts_with(cluster_with(tmp_path, notify="ops"), "notify") == ["n1", "n2"]
     fleet = cluster_with(tmp_path, notify={"webhook": "ops", "heartbeat": "pulse"}, backup={"volumes": {"to": ["n3"]}})
     assert hosts_with(fleet, "notify") == ["n1", "n2", "n3"]
     assert {"secret-ops", "secret-pulse"} <= {*secret_names(fleet)}

@@ -47,6 +47,7 @@ def test_what_a_machine_reads() -> None:
         "stacks",
         "volumes",
         "services",
+        "upkeep",
         "note",
         "updating",
         "next_step",
