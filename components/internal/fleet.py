@@ -24,8 +24,10 @@ from metalswarm.providers.docker_engine import DockerEngine
 from metalswarm.providers.fleet_plan import FleetPlan
 from metalswarm.providers.hook import Hook
 from metalswarm.providers.host_ready import HostReady
+from metalswarm.providers.used_consents import UsedConsents
 from metalswarm.runtime.command.selected import for_stack
 from metalswarm.runtime.program.registration import skip_dependents
+from metalswarm.runtime.program.settle import register_last
 from metalswarm.runtime.program.turns import take_turns
 from metalswarm.settings.codec import plain_values
 from metalswarm.settings.reading.in_components import Kind
@@ -94,6 +96,7 @@ async def build_fleet(
     keep_released_objects(built.plan)
     # Resources wait for their component, so a refused plan registers nothing.
     after = pulumi.ResourceOptions(depends_on=[built.plan])
+    register_last(fleet.owner, lambda: UsedConsents(fleet.owner, after))
     ready: dict[str, HostReady] = {}
     engines: dict[str, DockerEngine] = {}
     hooks: dict[str, list[Hook]] = {}

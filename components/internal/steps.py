@@ -18,7 +18,6 @@ from metalswarm.components.internal.secrecy import stack_file_secrecy
 from metalswarm.errors import MetalError, PlanRefused
 from metalswarm.paths import is_file
 from metalswarm.providers.applied_settings import AppliedSettings
-from metalswarm.providers.used_consents import UsedConsents
 from metalswarm.runtime.command.cli_process import find_cli, may_update
 from metalswarm.runtime.command.selected import for_stack
 from metalswarm.runtime.command.state_members import read_unencrypted
@@ -96,7 +95,6 @@ async def register(
     AppliedSettings(fleet, pulumi.ResourceOptions(depends_on=[built.plan]))
     if more is not None:
         more(built)
-    if await settle(fleet.owner):
-        UsedConsents(fleet.owner, pulumi.ResourceOptions(depends_on=[built.plan]))
+    await settle(fleet.owner)
     if not await describe_destroy(fleet, built):
         await update_contents(fleet.owner, built)

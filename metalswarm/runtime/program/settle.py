@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Any
 
@@ -22,7 +22,7 @@ from metalswarm.runtime.provider.stall import note_path, read_note
 from metalswarm.runtime.server import SUMMARY
 from metalswarm.settings.data_folder import DataFolder
 
-__all__ = ["drop_pending", "settle"]
+__all__ = ["drop_pending", "register_last", "settle"]
 
 _LOOK_SECONDS = 1.0
 # The engine reports the failed operations of a dead server at once, so three quiet seconds mean the end.
@@ -35,15 +35,21 @@ _DIED = (
 # Pulumi cuts progress messages to the width that its other columns leave, but shows the preview's summary in full.
 _WATCH = "To see what each host and stack waits for, run `metalswarm status --watch` in a second terminal."
 
+_last: dict[str, Callable[[], object]] = {}
 
-async def settle(owner: str) -> bool:
+
+def register_last(owner: str, register: Callable[[], object]) -> None:
+    """Have :func:`settle` register a resource if all others succeed. A dependency on them would hinder `--target`."""
+    _last[owner] = register
+
+
+async def settle(owner: str) -> None:
     """Wait until all resources are registered or have failed. Then fail with one line for each failed host.
 
     The SDK would report a skipped resource with a traceback, and would not name the hosts that have stopped.
     The program must still fail: after a success, Pulumi would delete the resources that are missing.
 
     :param owner: `project/stack`.
-    :returns: True if all resources have succeeded.
     :raises pulumi.RunError: a registration failed, or the provider process died.
     """
     exit_cleanly()  # a program of release 0.1 calls this function itself
@@ -77,7 +83,7 @@ async def settle(owner: str) -> bool:
         raise pulumi.RunError(_DIED)
     others = {str(error): None for error in errors if not isinstance(error, Skipped)}
     if others and not stalled:
-        return False  # the SDK reports the error with its origin, after all registrations have ended
+        return  # the SDK reports the error with its origin, after all registrations have ended
     if stopped:
         drop_pending()
         lines = [
@@ -91,12 +97,13 @@ async def settle(owner: str) -> bool:
             lines, done = [], "No host was changed."
         advice = f"{done} Fix the errors under Diagnostics, then run the same command again."
         raise pulumi.RunError("\n".join([*others, *lines, advice]))
+    if register := _last.pop(owner, None):
+        register()
     if pulumi.runtime.is_dry_run():
         await _summarise(owner)
     # The SDK ends the program when this list is empty, even if the stack's outputs are not registered yet. A dummy
     # entry prevents that.
     manager.rpcs.append(asyncio.ensure_future(asyncio.sleep(0)))
-    return True
 
 
 async def _summarise(owner: str) -> None:
