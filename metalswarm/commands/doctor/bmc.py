@@ -99,11 +99,11 @@ def _own_seconds(seen: BmcStatus) -> float:
 
 
 def _suites(seen: BmcStatus) -> Check:
-    works = [str(login.suite) for login in seen.opened if login.suite is not None]
+    works = sorted(login.suite for login in seen.opened if login.suite is not None)
     if not works:
         return _NOTHING
     offered = f"lists {', '.join(map(str, seen.offered))}" if seen.offered else "lists none"
-    return Check(", ".join(works), True, offered)
+    return Check(", ".join(map(str, works)), True, offered)
 
 
 def _is_open(seen: BmcStatus) -> bool:

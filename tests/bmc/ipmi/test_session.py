@@ -68,7 +68,7 @@ def test_suite_3_is_taken_only_when_the_bmc_refuses_suite_17(start, offered, use
 
 def test_suite_3_is_taken_when_logins_with_suite_17_get_stuck(start):
     responder = start()
-    responder.faults.set(Rule("out:rakp3", Action.DROP, count=2))
+    responder.faults.set(Rule("in:rakp1", Action.DROP, count=2))
     session = session_on(responder, 30)
     session.login(timeout=30)
     assert session.suite == SUITE_3
