@@ -62,7 +62,8 @@ def announced(shown: Outcome) -> str:
 
 def assert_upgrade(shown: Outcome, name: str) -> None:
     """Check that the first preview after an upgrade replaces and deletes nothing, and has the expected summary."""
-    assert set(shown.changes) <= {"same", "update"}, shown.output
+    assert set(shown.changes) <= {"create", "same", "update"}, shown.output
+    assert all(urn.endswith(":UsedConsents::consents") for operation, urn in shown.steps() if operation == "create")
     assert_announced(shown, name)
 
 
