@@ -191,7 +191,8 @@ class FleetPlanProvider(HostResource):
 
 def _with_used_consents(last: Plan, wanted: Plan) -> tuple[Plan, ...]:
     """Return both plans as of now, so that using up a consent is no change between them."""
-    used = process.judge_consents(last, wanted.written)
+    used = process.consents.for_plan(last, wanted.written)
+    process.drop_used_consents()
     return tuple(replace(plan, used_consents=carried_over(plan.written, used)) for plan in (last, wanted))
 
 

@@ -32,13 +32,10 @@ from metalswarm.runtime.provider.unsaved import Unsaved
 from metalswarm.settings.data_folder import DataFolder
 
 if TYPE_CHECKING:
-    from metalswarm.cluster.consents import Used
-    from metalswarm.cluster.fleet_plan import FleetPlan
     from metalswarm.context import Context
     from metalswarm.machine.records import HostRecords
     from metalswarm.pki.authority import Authority
     from metalswarm.settings.access import Access
-    from metalswarm.settings.spec import Fleet
 
 __all__ = ["ProviderProcess", "process"]
 
@@ -199,13 +196,9 @@ class ProviderProcess:
                 self.slots.trials.resume(fleet.data(Path.cwd()).records / "unchecked", serving)
             return self._ctx
 
-    def judge_consents(self, last: FleetPlan, written: Fleet) -> Used:
-        """Return the used consents, and take them out of the context if a refresh has opened it already."""
-        used = self.consents.for_plan(last, written)
-        with self._lock:
-            if self._ctx is not None:
-                self._ctx = replace(self._ctx, fleet=self.consents.valid(self._written))
-        return used
+    def drop_used_consents(self) -> None:
+        """Update a context that a refresh has opened before the check of the plan."""
+        self._ctx = self._ctx and replace(self._ctx, fleet=self.consents.valid(self._written))
 
     def _progress(self, line: str) -> None:
         self.update_log.progress(self.session.current_urn(), line)
