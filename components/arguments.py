@@ -58,7 +58,7 @@ class BackupArgs(TypedDict, total=False):
     automatic: Input[bool]
     folder: Input[str | None]
     keep: Input[int]
-    volumes: Input[VolumeBackupsArgs | None]
+    volumes: Input[VolumeBackupsArgs | Literal["none"] | None]
 
 
 class BmcArgs(TypedDict, total=False):
@@ -442,6 +442,6 @@ class VolumeBackupsArgs(TypedDict, total=False):
     max_pause: Input[float | str]
     port: Input[int]
     prune: Input[bool]
-    reserve: Input[int | str]
+    reserve: Input[int | str | None]
     schedule: Input[str]
-    to: Required[Input[str | Sequence[str]]]
+    to: Input[str | Sequence[str]]

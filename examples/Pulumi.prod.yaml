@@ -19,7 +19,7 @@ config:
         floating: {address: 10.80.0.100, ports: [443]} # in a VLAN that spans the racks
         consul: {datacenter: dc1}
         swarm: {address_pool: 172.30.0.0/16, interface: bond0, mtu: 9000}
-        backup: {folder: /srv/backup/blue, keep: 30, volumes: {to: [r1-01, r2-01], schedule: hourly}}
+        backup: {folder: /srv/backup/blue, keep: 30}
     pools:
       managers:
         cluster: blue

@@ -242,7 +242,9 @@ def password(
 def _choose(fleet: Fleet, name: str | None) -> ClusterSpec:
     clusters = {one.name: one for one in fleet.clusters.values() if one.backup.volumes}
     if not clusters:
-        raise InputError(["backup.volumes: is missing in every cluster; allowed: a map like {to: [n1, n2]}"])
+        raise InputError(
+            ["no cluster has volume backups; allowed: Docker stacks, and `backup.volumes` other than none"]
+        )
     if name in clusters or (name is None and len(clusters) == 1):
         return clusters[name or min(clusters)]
     what = f"--cluster = {name}: has no volume backups" if name else "--cluster: is missing"

@@ -11,6 +11,7 @@ from dataclasses import replace
 from typing import Any
 
 from metalswarm.cluster.fleet_plan import is_dropped, last_resource, was_in_service
+from metalswarm.cluster.rollout_state.plan import keepers_in_turn
 from metalswarm.cluster.rollout_state.slots import Neighbours, RolloutSlots, slot_of
 from metalswarm.cluster.rollout_state.trials import Layer
 from metalswarm.context import Context
@@ -124,7 +125,8 @@ def await_host(ctx: Context, host: str, reinstalled: Collection[str] = ()) -> No
             return read_neighbours(ctx, host, manager, view)
 
     sync_marks(ctx, host)
-    await_slot(ctx, replace(slot, edits=edits_of(ctx.fleet, host, Layer.INSTALL), dependents=workers), look)
+    edits, keepers = edits_of(ctx.fleet, host, Layer.INSTALL), keepers_in_turn(ctx.fleet, reinstalled).get(host)
+    await_slot(ctx, replace(slot, edits=edits, dependents=workers, keepers=keepers), look)
     sync_marks(ctx, host)
 
 

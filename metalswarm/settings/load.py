@@ -15,6 +15,7 @@ from metalswarm.settings.checking.checks import check, purpose_of
 from metalswarm.settings.checking.exposure import has_public_address
 from metalswarm.settings.checking.link_warnings import network_warnings
 from metalswarm.settings.checking.links import resolve_network
+from metalswarm.settings.models.backup_model import resolve_backup
 from metalswarm.settings.models.features import feature_modules, feature_values, with_derived
 from metalswarm.settings.models.hooks import resolve_hooks
 from metalswarm.settings.models.stack_model import (
@@ -94,6 +95,9 @@ def resolve(intent: Intent, inventory: Inventory, owner: str, unencrypted: Unenc
         for name, pool in intent.pools.items()
         for host in _hosts(name, _checked(pool), clusters, intent, inventory, limits)
     }
+    for name, cluster in clusters.items():
+        backup = resolve_backup(_checked(intent.clusters[name]).backup, cluster, hosts)
+        clusters[name] = dataclasses.replace(cluster, backup=backup)
     fleet = Fleet(
         owner=intent.renamed.owner(owner.rpartition("/")[0]) if intent.renamed else owner,
         hosts=hosts,
@@ -152,7 +156,6 @@ def _cluster(
         manager=_container_manager(model.manager, nodes[0]),
         identity=with_seed(model.identity, seed_number),
         override=tuple(sorted(model.override)),
-        backup=model.backup,
         stacks=model.stacks,
         safe_updates=model.safe_updates,
         https=model.https,

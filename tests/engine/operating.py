@@ -33,7 +33,7 @@ class Operator:
         write_inventory(folder, **{f"n{number}": {"blank": True} for number in range(1, 6)})
         (folder / "shop.yml").write_text("services: {web: {image: nginx}}\n")
         fleet = document()
-        fleet["clusters"]["blue"] |= {"backup": {"automatic": False}, "stacks": {"shop": "shop.yml"}}
+        fleet["clusters"]["blue"] |= {"backup": {"automatic": False, "volumes": "none"}, "stacks": {"shop": "shop.yml"}}
         del fleet["pools"]["engines"]
         built = cls(project, fleet)
         built.save()

@@ -16,7 +16,10 @@ pytestmark = pytest.mark.engine
 
 def want(stack: Project, *, generation: int) -> None:
     fleet = document()
-    fleet["clusters"]["blue"] |= {"backup": {"automatic": False}, "manager": {"driver": "portainer", "nodes": ["n2"]}}
+    fleet["clusters"]["blue"] |= {
+        "backup": {"automatic": False, "volumes": "none"},
+        "manager": {"driver": "portainer", "nodes": ["n2"]},
+    }
     fleet["pools"] = {"core": fleet["pools"]["core"]}
     fleet["hosts"] = {"n2": {"generation": generation}}
     stack.config({"metalswarm:fleet": json.dumps(fleet)})
@@ -43,7 +46,7 @@ def test_portainer_replaces_the_container_manager_of_the_hosts_without_a_slot(tm
     write_inventory(stack.folder, n1={"blank": True}, n2={"blank": True})
     stack.environment |= {"PULUMI_RUN_PROGRAM": "true", "METALSWARM_SECRET_PORTAINER": "correct horse battery"}
     fleet = document()
-    fleet["clusters"]["blue"] |= {"backup": {"automatic": False}}
+    fleet["clusters"]["blue"] |= {"backup": {"automatic": False, "volumes": "none"}}
     fleet["pools"] = {"core": fleet["pools"]["core"]}
     stack.config({"metalswarm:fleet": json.dumps(fleet)})
     stack.up().expect()

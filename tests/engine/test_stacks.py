@@ -39,7 +39,7 @@ def write(stack: Project, content: dict[str, Any]) -> None:
 
 def want(stack: Project, *, cluster: bool = True, stacks: bool = True, **more: Any) -> None:
     fleet = document() | more
-    fleet["clusters"]["blue"] |= {"backup": {"automatic": False}}
+    fleet["clusters"]["blue"] |= {"backup": {"automatic": False, "volumes": "none"}}
     if stacks:
         shop = {"files": ["stacks/shop.yml"], "environment": {"GREETING": "good morning"}}
         fleet["clusters"]["blue"]["stacks"] = {"shop": shop}

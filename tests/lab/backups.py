@@ -25,12 +25,15 @@ def offer_backup_server(lab):
 def backup_stack(lab, pulumi):
     offer_backup_server(lab)
     stack = two_pools(lab, pulumi)
-    stack.fleet["clusters"]["blue"] |= {"stacks": {}, "backup": {"automatic": False}}
+    stack.fleet["clusters"]["blue"] |= {"stacks": {}, "backup": {"automatic": False, "volumes": "none"}}
     return stack
 
 
 def configure(stack, **keys):
-    stack.fleet["clusters"]["blue"]["backup"].setdefault("volumes", {}).update(keys)
+    backup = stack.fleet["clusters"]["blue"]["backup"]
+    if backup.get("volumes", "none") == "none":
+        backup["volumes"] = {"max_pause": 30}  # the hosts of several labs share a few processors
+    backup["volumes"] |= keys
 
 
 def says(stack, command, code=0):

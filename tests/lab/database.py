@@ -41,7 +41,12 @@ def placed(constraint: str, **deploy: Any) -> dict[str, Any]:
 
 def _describe(stack: LabStack) -> None:
     cluster = stack.fleet["clusters"]["blue"]
-    cluster |= {"managers": ["n1"], "manager": {"driver": "none"}, "backup": {"automatic": False}, "stacks": {}}
+    cluster |= {
+        "managers": ["n1"],
+        "manager": {"driver": "none"},
+        "backup": {"automatic": False, "volumes": "none"},
+        "stacks": {},
+    }
     pool = {"cluster": "blue", "generation": 1, "on_destroy": "off"}
     stack.fleet["pools"] = {name: {**pool, "hosts": [f"n{at}"]} for at, name in enumerate(("core", "a", "b"), 1)}
     stack.fleet["pools"]["spare"] = {"purpose": "docker", "generation": 1, "hosts": []}

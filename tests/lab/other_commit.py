@@ -11,6 +11,9 @@ from tests.lab.stack import LabStack
 
 def use_commit(stack: LabStack, commit: str, folder: Path) -> None:
     """Let the stack run the program and the provider of another commit."""
+    for cluster in stack.fleet.get("clusters", {}).values():
+        if cluster.get("backup", {}).get("volumes") == "none":  # earlier releases say that without the key
+            del cluster["backup"]["volumes"]
     folder.mkdir()
     archive = subprocess.run(["git", "archive", commit], cwd=CHECKOUT, check=True, capture_output=True).stdout
     subprocess.run(["tar", "-x"], cwd=folder, input=archive, check=True)

@@ -114,6 +114,8 @@ def fleet_document(lab: Lab, **changes: Any) -> dict[str, Any]:
     # Most tests need no services.
     document["clusters"].get("blue", {}).pop("stacks", None)
     document["clusters"].get("blue", {}).pop("floating", None)
+    # Backups take time to set up, and pause containers at any moment.
+    document["clusters"].get("blue", {}).setdefault("backup", {"volumes": "none"})
     return document
 
 

@@ -57,7 +57,7 @@ def test_a_cluster_that_was_removed_by_mistake_keeps_its_new_services(stack: Lab
 
 
 def test_a_cluster_is_deleted_with_a_new_service_only_after_its_name_was_read(stack: LabStack) -> None:
-    stack.fleet["clusters"]["blue"]["backup"] = {"keep": 3}
+    stack.fleet["clusters"]["blue"]["backup"] = {"keep": 3, "volumes": "none"}
     stack.up().expect()  # an update notes the services of the clusters
     stack.ssh("n1", SERVICE.format("cart"))
     person = Person(stack)

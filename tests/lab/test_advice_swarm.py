@@ -51,7 +51,7 @@ def stack(lab: Lab, pulumi_bin: Path, tmp_path_factory: pytest.TempPathFactory) 
     """Bring up three managers and two workers, and a Docker stack whose volume has data."""
     stack = LabStack(lab.spec.directory / "stack", pulumi_bin, lab)
     stack.fleet["pools"].pop("spare")
-    stack.fleet["clusters"]["blue"]["backup"] = {"automatic": False}
+    stack.fleet["clusters"]["blue"]["backup"] = {"automatic": False, "volumes": "none"}
     file = stack.project.folder / "stacks" / "shop.yml"
     if not file.exists():  # else the lab was kept
         stack.up().expect()

@@ -188,7 +188,7 @@ class TestKeeper:
         says(stack, f"volume restore {VOLUME} --time latest")
 
     def test_the_removal_leaves_only_the_repository(self, db):
-        del db.stack.fleet["clusters"]["blue"]["backup"]["volumes"]
+        db.stack.fleet["clusters"]["blue"]["backup"]["volumes"] = "none"
         db.stack.up().expect()
         left = f"find /etc -name 'metalswarm-backup*'; ls -d {HOME}/staging; pgrep rclone"
         assert [db.stack.ssh(host, left, check=False) for host in ("n1", "n2")] == ["", ""]

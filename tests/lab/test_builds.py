@@ -83,7 +83,7 @@ def lab() -> Iterator[Lab]:
 def stack(lab: Lab, pulumi_bin: Path, compose_bin: Path, registry: str) -> Iterator[LabStack]:  # noqa: F811
     stack = LabStack(lab.spec.directory / "stack", pulumi_bin, lab)
     cluster = stack.fleet["clusters"]["blue"]
-    cluster |= {"managers": ["n1"], "manager": {"driver": "none"}, "backup": {"automatic": False}}
+    cluster |= {"managers": ["n1"], "manager": {"driver": "none"}, "backup": {"automatic": False, "volumes": "none"}}
     pool, store = {"generation": 1, "on_destroy": "off"}, {"features": {"containerd-snapshotter": True}}
     stack.fleet["pools"] = {
         "core": {**pool, "cluster": "blue", "hosts": ["n1", "n3"]},

@@ -54,7 +54,11 @@ def stack(pulumi_bin: Path, compose_bin: Path) -> Iterator[LabStack]:
     with small_lab(hosts=2) as lab, tempfile.TemporaryDirectory() as directory:
         stack = LabStack(lab.spec.directory / "stack", pulumi_bin, lab)
         cluster = stack.fleet["clusters"]["blue"]
-        cluster |= {"managers": ["n1"], "manager": {"driver": "none"}, "backup": {"automatic": False}}
+        cluster |= {
+            "managers": ["n1"],
+            "manager": {"driver": "none"},
+            "backup": {"automatic": False, "volumes": "none"},
+        }
         pools = {"all": {"generation": 1, "on_destroy": "off", "hosts": ["n1", "n2"]}}
         hosts = {
             name: {**host, "blank": True, "bmc": {**stack.inventory["defaults"]["bmc"], "address": host["bmc"]}}

@@ -114,7 +114,7 @@ def stack(lab: Lab, pulumi_bin: Path, compose_bin: Path, tmp_path_factory: pytes
     """Bring up a manager and a worker, and give them an image."""
     stack = LabStack(lab.spec.directory / "stack", pulumi_bin, lab)
     cluster = stack.fleet["clusters"]["blue"]
-    cluster |= {"managers": ["n1"], "manager": {"driver": "none"}, "backup": {"automatic": False}}
+    cluster |= {"managers": ["n1"], "manager": {"driver": "none"}, "backup": {"automatic": False, "volumes": "none"}}
     stack.fleet["pools"] = {"core": {"cluster": "blue", "generation": 1, "on_destroy": "off", "hosts": ["n1", "n2"]}}
     stack.up().expect()
     folder = tmp_path_factory.mktemp("image")

@@ -44,7 +44,7 @@ def lab() -> Iterator[Lab]:
 def test_a_program_adds_a_service_of_its_own(lab: Lab, pulumi_bin: Path, tmp_path: Path) -> None:
     stack = LabStack(lab.spec.directory / "stack", pulumi_bin, lab)
     cluster = stack.fleet["clusters"]["blue"]
-    cluster |= {"managers": ["n1"], "manager": {"driver": "none"}, "backup": {"automatic": False}}
+    cluster |= {"managers": ["n1"], "manager": {"driver": "none"}, "backup": {"automatic": False, "volumes": "none"}}
     stack.fleet["pools"] = {"all": {"cluster": "blue", "generation": 1, "on_destroy": "off", "hosts": ["n1"]}}
     stack.up().expect()
     stack.load_image("n1", busybox_image(tmp_path))

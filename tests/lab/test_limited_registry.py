@@ -92,7 +92,11 @@ def stack(pulumi_bin: Path) -> Iterator[LabStack]:
         try:
             stack = LabStack(lab.spec.directory / "stack", pulumi_bin, lab)
             cluster, pool = stack.fleet["clusters"]["blue"], {"cluster": "blue", "generation": 1}
-            cluster |= {"managers": ["n1"], "manager": {"driver": "none"}, "backup": {"automatic": False}}
+            cluster |= {
+                "managers": ["n1"],
+                "manager": {"driver": "none"},
+                "backup": {"automatic": False, "volumes": "none"},
+            }
             cluster["stacks"] = {"shop": "shop.yml"}
             stack.fleet["pools"] = {name: {**pool, "hosts": [name]} for name in ("n1", *OTHER)}
             stack.fleet["docker"]["daemon"] = {"insecure-registries": [f"{lab.spec.mirror_address}:5000"]}

@@ -51,8 +51,8 @@ def sites(lab: Lab, pulumi_bin: Path, compose_bin: Path, tmp_path_factory: pytes
     stack.add_demo_services()
     stack.project.environment["METALSWARM_LOG"] = "debug"
     stack.fleet["pools"]["web"]["hosts"], stack.fleet["pools"]["spare"]["hosts"] = ["n4"], ["n5"]
-    backup = {"volumes": {"to": ["n1", "n2"], "schedule": "weekly"}}
-    stack.fleet["clusters"]["blue"] |= {"manager": {"driver": "none"}, "backup": backup}
+    del stack.fleet["clusters"]["blue"]["backup"]
+    stack.fleet["clusters"]["blue"] |= {"manager": {"driver": "none"}}
     with Pebble(tmp_path_factory.mktemp("acme") / "pebble", str(lab.spec.mirror_address)) as pebble:
         sites = Sites(stack, pebble.start())
         sites.prepare_builds()
@@ -239,7 +239,9 @@ def first_systems(stack: LabStack) -> dict[str, dict[str, str]]:
 def test_a_spare_takes_over_from_a_dead_host_with_the_last_backup(stack: LabStack, sites: Sites, lab: Lab) -> None:
     add_admin(stack)
     saved = categories(sites, add="before the backup")
-    says(stack, "volume backup")
+    stack.ssh("n4", "systemctl stop metalswarm-backup.timer")  # a new hour could begin before the host dies
+    # On a busy machine, an attempt may reach `max_pause`.
+    wait_for("the volume is saved", lambda: not stack.metalswarm("volume", "backup", "--stack", "dev").returncode)
     assert categories(sites, add="after the backup") > saved
 
     lab.host("n4").unplug_network()  # its database still runs, so the update has to cut its power

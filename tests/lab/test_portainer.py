@@ -54,7 +54,11 @@ def stack(pulumi_bin: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterato
     with small_lab() as lab:
         stack = LabStack(lab.spec.directory / "stack", pulumi_bin, lab)
         cluster = stack.fleet["clusters"]["blue"]
-        cluster |= {"managers": ["n1"], "manager": {"driver": "none"}, "backup": {"automatic": False}}
+        cluster |= {
+            "managers": ["n1"],
+            "manager": {"driver": "none"},
+            "backup": {"automatic": False, "volumes": "none"},
+        }
         stack.fleet["pools"] = {
             "all": {"cluster": "blue", "generation": 1, "on_destroy": "off", "hosts": ["n1", "n2", "n3"]}
         }

@@ -67,7 +67,7 @@ def _status(address: str) -> int:
 def test_every_host_gets_an_image_that_needs_a_login(lab: Lab, registry: str, pulumi_bin: Path, tmp_path: Path) -> None:
     stack = LabStack(lab.spec.directory / "stack", pulumi_bin, lab)
     cluster = stack.fleet["clusters"]["blue"]
-    cluster |= {"managers": ["n1"], "manager": {"driver": "none"}, "backup": {"automatic": False}}
+    cluster |= {"managers": ["n1"], "manager": {"driver": "none"}, "backup": {"automatic": False, "volumes": "none"}}
     stack.fleet["pools"] = {"all": {"cluster": "blue", "generation": 1, "on_destroy": "off", "hosts": ["n1", "n2"]}}
     stack.fleet["docker"]["daemon"] = {"insecure-registries": [registry]}
     stack.up().expect()

@@ -63,7 +63,12 @@ def stack(pulumi_bin: Path) -> Iterator[LabStack]:
             "n2": {"address": outer, "bmc": "none"},
         }
         cluster = stack.fleet["clusters"]["blue"]
-        cluster |= {"managers": ["n1"], "manager": {"driver": "none"}, "backup": {"automatic": False}, "stacks": {}}
+        cluster |= {
+            "managers": ["n1"],
+            "manager": {"driver": "none"},
+            "backup": {"automatic": False, "volumes": "none"},
+            "stacks": {},
+        }
         cluster["swarm"]["interface"] = "priv0"
         stack.fleet["pools"] = {"rented": {"cluster": "blue", "hosts": list(HOSTS)}}
         stack.project.environment |= {"PULUMI_RUN_PROGRAM": "true"}

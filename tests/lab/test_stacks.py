@@ -70,7 +70,7 @@ def stack(lab: Lab, pulumi_bin: Path, tmp_path_factory: pytest.TempPathFactory) 
     """Bring up a manager and two workers. Then give their engines an image, because the hosts have no registry."""
     stack = LabStack(lab.spec.directory / "stack", pulumi_bin, lab)
     cluster = stack.fleet["clusters"]["blue"]
-    cluster |= {"managers": ["n1"], "manager": {"driver": "none"}, "backup": {"automatic": False}}
+    cluster |= {"managers": ["n1"], "manager": {"driver": "none"}, "backup": {"automatic": False, "volumes": "none"}}
     cluster["safe_updates"] = False  # a failed update pauses
     pool = {"cluster": "blue", "generation": 1, "on_destroy": "off"}
     stack.fleet["pools"] = {

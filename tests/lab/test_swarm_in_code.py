@@ -26,7 +26,11 @@ def test_hosts_keep_running_while_their_settings_move_into_the_program(pulumi_bi
     with small_lab(hosts=2) as lab:
         stack = LabStack(lab.spec.directory / "stack", pulumi_bin, lab)
         cluster = stack.fleet["clusters"]["blue"]
-        cluster |= {"managers": ["n1"], "manager": {"driver": "none"}, "backup": {"automatic": False}}
+        cluster |= {
+            "managers": ["n1"],
+            "manager": {"driver": "none"},
+            "backup": {"automatic": False, "volumes": "none"},
+        }
         pool = {"generation": 1, "on_destroy": "off", "hosts": ["n1", "n2"]}
         stack.fleet["pools"] = {"all": {"cluster": "blue", **pool}}
         stack.up().expect()

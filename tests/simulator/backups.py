@@ -89,7 +89,8 @@ def run_staged(ssh: Ssh, folder: str, words: list[str]) -> Completed:
 def save(world: World, host: Host, volumes: Collection[str]) -> bool:
     """Back up the marked copies, as the timer does."""
     maintain(world, host)
-    keepers = [one for one in _places(world, host).values() if one is not host and host.running]
+    at_home = b"\nchosen=yes\n" in host.files.get(_SETTINGS, b"")
+    keepers = [one for one in _places(world, host).values() if (at_home or one is not host) and host.running]
     time = f"{datetime.fromtimestamp(EPOCH + int(world.clock.now), UTC):%Y-%m-%dT%H:%M:%SZ}"
     for volume in volumes:
         data = host.volumes.get(volume, {}).get(DATA)

@@ -134,13 +134,16 @@ class EditSteps:
             self._replace_keeper(found.name)
 
     def backups(self, *keepers: str) -> None:
-        self.simulation.fleet["clusters"]["blue"]["backup"] = {"volumes": {"to": [*keepers]}}
+        """Name the keepers, or `none`. Without any, Metalswarm chooses them."""
+        volumes = "none" if keepers == ("none",) else {"to": [*keepers]}
+        self.simulation.fleet["clusters"]["blue"]["backup"] = {"volumes": volumes} if keepers else {}
 
     def _replace_keeper(self, old: str) -> None:
         cluster = self.simulation.fleet["clusters"]["blue"]
-        if old in (keepers := cluster.get("backup", {}).get("volumes", {}).get("to", ())):
+        volumes = cluster.get("backup", {}).get("volumes", {})
+        if volumes != "none" and old in (keepers := volumes.get("to", ())):
             left = [name for name in dict.fromkeys((*keepers, *self.world.hosts)) if self._pool_of(self._host(name))]
-            self.backups(*left[:2]) if left[1:] else cluster.pop("backup")
+            self.backups(*left[:2]) if left[1:] else self.backups("none")
 
     def add(self) -> None:
         for host in self.world.hosts.values():
@@ -206,7 +209,7 @@ class EditSteps:
 
     def _note_good(self) -> None:
         self._good = copy.deepcopy((self.simulation.fleet, self.simulation.stacks, self._documents, self._names))
-        self._deployed = self._good[1]
+        self._deployed, self._good_keepers = self._good[1], self.simulation.keepers()
 
     def forget(self, *keys: str) -> None:
         """Remove these keys of `limits`; default: all."""

@@ -146,7 +146,10 @@ def generate(seed: int) -> list[str]:
     if moves is _WITH_REPLICAS:
         steps += ["replicated", f"minimum {pick.choice('233')}", "up"]
     keeper = ""
-    if moves is _WITH_BACKUPS:
+    if seed // 400 % 2:  # the default backups. For some seeds, they begin with whichever update comes next.
+        steps += ["backups", "up", "timers"] if moves is _WITH_BACKUPS or seed % 2 else ["backups"]
+        keeper = ("n1", "n2", "n4")[seed % 3]  # Metalswarm chooses these in one of the shapes
+    elif moves is _WITH_BACKUPS:
         # No host backs up to itself. So if the first keeper has a volume, the second one has its only backup.
         first, keeper = pick.choice([("n1", "n2"), ("n1", "n3"), ("n1", "n4"), ("n2", "n3"), ("n2", "n4")])
         steps += [f"backups {first} {keeper}", "up", "timers"]

@@ -147,10 +147,6 @@ def check_departed(simulation: Simulation, outcome: Outcome) -> None:
                 ledger.report("a host leaves with the only copy of rows", f"{spell(rows)} of {volume} on {name}")
 
 
-def keepers_of(fleet: dict) -> list[str]:
-    return fleet["clusters"]["blue"].get("backup", {}).get("volumes", {}).get("to", [])
-
-
 def backed_up(simulation: Simulation, hosts: Collection[str]) -> dict[str, set[str]]:
     """Return, by volume, those of the hosts whose repository has a backup of it."""
     holders: dict[str, set[str]] = {}
@@ -166,12 +162,12 @@ def check_backups(simulation: Simulation, outcome: Outcome, before: dict[str, se
     :param before: result of :func:`backed_up` for the old and new keepers before the update.
     """
     fleet, inventory = simulation.fleet, simulation.inventory["hosts"]
-    if not keepers_of(fleet):
+    if not (keepers := simulation.keepers()):
         return
     given_up = {*simulation.consented("drop_backups")}
     given_up |= {name for name, facts in inventory.items() if facts.get("lost")}
     given_up |= {name for name, own in fleet["hosts"].items() if own.get("hold")}
-    kept = backed_up(simulation, keepers_of(fleet) if outcome.ok else inventory)
+    kept = backed_up(simulation, keepers if outcome.ok else inventory)
     for volume, holders in sorted(before.items()):
         if volume not in kept and (owing := holders - given_up):
             simulation.world.ledger.report("a volume loses its last backup", f"{volume} on {', '.join(sorted(owing))}")

@@ -86,6 +86,8 @@ class Simulation:
         }
         # The hosts' addresses count as public, and the simulator has no tunnels.
         self.fleet["clusters"]["blue"]["private_network"] = False
+        # Written histories count the boundaries of an update. The step `backups` gives the default.
+        self.fleet["clusters"]["blue"]["backup"] = {"volumes": "none"}
         self.stacks: dict[str, dict[str, Any]] = {}
         self.files: dict[str, str] = {}
         self.consents = Consents()
@@ -125,6 +127,14 @@ class Simulation:
         config = self._config()
         document = json.loads(config["metalswarm:fleet"])
         return load.load_fleet(document, root=Path.cwd(), owner=OWNER), Credentials.from_config(config, {})
+
+    def keepers(self) -> tuple[str, ...]:
+        """Return the keepers of the backups in the files; none if these are invalid."""
+        try:
+            backups = self.open_stack()[0].clusters["blue"].backup.volumes
+        except MetalError:
+            return ()
+        return backups.keepers if backups else ()
 
     def _config(self) -> dict[str, str]:
         files = {"inventory.yaml": self.inventory, **{f"{name}.yml": one for name, one in self.stacks.items()}}

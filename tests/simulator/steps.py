@@ -245,7 +245,7 @@ class Operator(EditSteps, ReplicatedSteps, SiteSteps):
             self._forgotten - {*invariants.services_of(self.simulation.stacks)}
         )
         unnoticed = invariants.drift(self.simulation, self._released) if drifted and not refresh else invariants.Drift()
-        keepers = {*invariants.keepers_of(self._good[0]), *invariants.keepers_of(self.simulation.fleet)}
+        keepers = {*self._good_keepers, *self.simulation.keepers()}
         backed_up = invariants.backed_up(self.simulation, keepers)
         outcome = self.outcome = self.simulation.up(refresh=refresh, faults=faults)
         self.advice = advice_of(str(outcome.errors[0])) if outcome.errors else ""

@@ -24,13 +24,13 @@ def assert_histories_pass(first_seed: int, count: int) -> None:
     assert f"{count} histories passed" in done.stdout
 
 
-@pytest.mark.parametrize("seed", [0, 100, 200, 300])
+@pytest.mark.parametrize("seed", [0, 100, 200, 300, 500])
 def test_fixed_seeds(seed):
     assert_histories_pass(seed, 10)
 
 
 @pytest.mark.integration
-@pytest.mark.parametrize(("seed", "count"), [(10, 45), (55, 45), (110, 15), (210, 15)])
+@pytest.mark.parametrize(("seed", "count"), [(10, 45), (55, 45), (110, 15), (210, 15), (400, 15), (510, 15)])
 def test_more_fixed_seeds(seed, count):
     assert_histories_pass(seed, count)
 

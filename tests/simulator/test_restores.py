@@ -196,8 +196,7 @@ def test_a_restore_beside_the_live_data_leaves_the_copy_of_an_interrupted_one_al
 
 
 def test_the_preview_promises_no_copy_of_backups_that_end_with_a_reinstall(user):
-    del user.simulation.fleet["clusters"]["blue"]["backup"]
-    user.play("reinstall n4; up")
+    user.play("backups none; reinstall n4; up")
     assert any("backups on n4 WILL BE ERASED, without a copy" in line for line in user.world.trace)
 
 

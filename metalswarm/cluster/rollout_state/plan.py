@@ -31,6 +31,7 @@ class Slot:
     :ivar voters: managers and Consul servers of the cluster; None for a host that is neither.
     :ivar edits: what the host gets with this slot.
     :ivar dependents: hosts that may need this one before they can pass their check, so it does not wait for them.
+    :ivar keepers: the hosts with the cluster's backups; None unless this host is one of them, and all are erased.
     """
 
     host: str
@@ -39,10 +40,11 @@ class Slot:
     voters: Group | None = None
     edits: tuple[Edit, ...] = ()
     dependents: frozenset[str] = frozenset()
+    keepers: Group | None = None
 
     @cached_property
     def groups(self) -> tuple[Group, ...]:
-        return (self.pool,) if self.voters is None else (self.voters, self.pool)
+        return tuple(filter(None, (self.voters, self.pool, self.keepers)))
 
 
 class Quota(NamedTuple):
@@ -109,6 +111,16 @@ def slot_of(fleet: Fleet, host: str) -> Slot | None:
         Group(f"pool {spec.pool}", spec.max_unavailable),
         Group(f"managers and Consul servers of {spec.cluster}", 1) if is_voter else None,
     )
+
+
+def keepers_in_turn(fleet: Fleet, erased: Collection[str]) -> dict[str, Group]:
+    """Return the chosen keepers of each cluster that has both erased. One must keep the backups meanwhile."""
+    return {
+        host: Group(f"keepers of the backups of {cluster.name}", 1)
+        for cluster in fleet.clusters.values()
+        if (backups := cluster.backup.volumes) and backups.chosen and backups.to[1:] and {*backups.to} <= {*erased}
+        for host in backups.to
+    }
 
 
 def plan_waves(slots: Iterable[Slot], *, first: Collection[str] = ()) -> tuple[tuple[str, ...], ...]:

@@ -55,9 +55,11 @@ def replace_keeper(draft: Draft, old: str, joining: Sequence[str]) -> Iterator[s
     Right after the death of a leader, Swarm and Consul report faults of all members. A keeper needs neither.
     """
     for cluster in draft.fleet.clusters.values():
-        path = ("clusters", cluster.name, "backup", "volumes", "to")
-        keepers = draft.more.get(path, cluster.backup.volumes.keepers if cluster.backup.volumes else ())
-        if old not in keepers:
+        path, wanted = ("clusters", cluster.name, "backup", "volumes", "to"), cluster.backup.volumes
+        if not wanted or old not in (keepers := draft.more.get(path, wanted.keepers)):
+            continue
+        if wanted.chosen:
+            yield f"{cluster.name}: the update chooses another keeper of the volume backups instead of {old}"
             continue
         members = (name for name in cluster.hosts if len(keepers) > 1 and not is_leaving(draft, name))
         others = [name for name in (*joining, *members) if name not in keepers]

@@ -187,5 +187,6 @@ def _named(cluster: ClusterSpec) -> set[str]:
     """Return the hosts that the settings of a cluster name besides its pools."""
     portainer = cluster.manager.portainer
     named = {*cluster.managers, *cluster.consul_servers, *cluster.container_managers}
-    named |= {*cluster.backup.volumes.keepers} if cluster.backup.volumes else set()
+    if (backups := cluster.backup.volumes) and not backups.chosen:
+        named.update(backups.keepers)
     return named | ({portainer.host} if portainer else set())

@@ -30,6 +30,7 @@ _OF_A_SPARE = re.compile(r"hosts\.[^.]+\.(hold|lost|evict)$")
 
 _ROTATION = re.compile(r"clusters\.[^.]+\.identity\.")
 _SIZE = re.compile(r"clusters\.[^.]+\.backup\.volumes\.reserve$")
+_DERIVED = re.compile(r"\.(chosen|scales_reserve)$")
 _AWAY = "max_unavailable"
 
 
@@ -81,6 +82,10 @@ def _is_quiet(path: str, before: Settings, after: Settings) -> bool:
     name = rest.partition(".")[0]
     if kind in ("hosts", "clusters", "unmanaged") and not (name in before[kind] and name in after[kind]):
         return False  # all of it comes or goes, which other lines say
+    if ".backup.volumes." in path and kind == "clusters":
+        was, will = (side[kind][name]["backup"]["volumes"] for side in (before, after))
+        if _DERIVED.search(path) or (not (was and will) and (was or will)["chosen"]):
+            return False  # nobody has written these, and the hosts have lines for them
     if kind == "hosts":
         was, will = before["hosts"][name], after["hosts"][name]
         if (was["purpose"], was["cluster"]) != (will["purpose"], will["cluster"]):

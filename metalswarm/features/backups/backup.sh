@@ -15,6 +15,16 @@ docker() { timeout 60 docker --host unix:///var/run/docker.sock "$@"; }
 has_engine() { systemctl -q is-active docker.service; }
 enter() { root=$(docker info --format '{{.DockerRootDir}}'); cd -- "${root:?}/volumes"; }
 free_bytes() { echo $(($(stat -f -c '%a*%S' -- "$1"))); }
+
+# reserve_in DIRECTORY TENTHS: prints the bytes that stay free there. By default, that is a number of tenths of the disk,
+# of at most 20 GiB each. A repository leaves two, so that it cannot take the room for the copies of the volumes.
+reserve_in() {
+    local tenth=0 largest=$((20 << 30))
+    [ -z "$scales_reserve" ] || tenth=$(($(stat -f -c '%b*%S' -- "$1") / 10))
+    local share=$(($2 * (tenth < largest ? tenth : largest)))
+    echo $((share > reserve ? share : reserve))
+}
+
 modified() { stat -c %Y -- "$1" 2>/dev/null || echo 0; }
 
 # Prints the end of an output as one line. When restic is stopped during its retries, only the retries tell the reason.

@@ -36,11 +36,13 @@ def render_files(
         "member": "yes" * role.member,
         "maintains": "yes" * role.maintains,
         "at_url": "yes" * bool(wanted.url),
+        "chosen": "yes" * wanted.chosen,
         "listen": ends.get(host, ""),
         "interval": wanted.seconds,
         "keep": wanted.keep if wanted.prune else "",
         "max_pause": f"{wanted.max_pause:g}",
         "reserve": wanted.reserve,
+        "scales_reserve": "yes" * wanted.scales_reserve,
         "excluded": " ".join(entry for entry in wanted.excluded if "/" not in entry),
     }
     options = [*([f"--cacert={folder}/ca.pem"] if trusted else []), *_sftp_options(wanted, folder)]

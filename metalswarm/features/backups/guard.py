@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from metalswarm.cluster.rollout_state.plan import keepers_in_turn
 from metalswarm.context import Context
 from metalswarm.errors import HostError
 from metalswarm.features.backups.history import History, histories
@@ -17,7 +18,8 @@ from metalswarm.volumes.stock.copies import off_limits
 
 def guard_update(ctx: Context, old: Fleet, erased: Collection[str]) -> None:
     """Save the backups of the hosts that will be erased, while all keepers still run with the old configuration."""
-    ctx.shared(Erasures).pending.update(erased)
+    # Each of these hands over when its turn has come, and the other one has a repository.
+    ctx.shared(Erasures).pending.update({*erased} - keepers_in_turn(ctx.fleet, erased).keys())
     continued = {history.cluster.id for history in histories(ctx, ctx.fleet)}
     for history in histories(ctx, old):
         if history.cluster.id in continued:
@@ -44,10 +46,13 @@ def _guard_cluster(ctx: Context, history: History, erased: Collection[str]) -> N
     in_parallel(guard, hosts)
 
 
-def guard_host(ctx: Context, access: Access) -> None:
-    """Save the backups of a host that leaves or is erased now. The other guards judge a silent one."""
+def guard_host(ctx: Context, access: Access, stays_in: str = "") -> None:
+    """Save the backups of a host that leaves or is erased now. The other guards judge a silent one.
+
+    :param stays_in: id of a cluster whose backups the host goes on with.
+    """
     for history in histories(ctx, ctx.fleet):
-        if ssh := history.holder(access):
+        if history.cluster.id != stays_in and (ssh := history.holder(access)):
             history.hand_over(ssh)
 
 

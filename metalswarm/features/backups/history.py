@@ -6,7 +6,7 @@ A repository that is about to be erased or retired *hands over* the backups that
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass
 
@@ -30,6 +30,7 @@ from metalswarm.volumes.backups.backup_paths import FOLDER, REPOSITORY, STATE
 from metalswarm.volumes.backups.repositories import BACKUP, list_repositories, run_job
 from metalswarm.volumes.decisions.snapshots import Catalog, Snapshot, read_snapshots
 from metalswarm.volumes.records.observe import read_bindings
+from metalswarm.volumes.spec import Binding
 from metalswarm.volumes.stock.copies import off_limits
 
 CONFIG = f"{REPOSITORY}/config"
@@ -107,19 +108,36 @@ class History:
 
     def check_dispensable(self, host: str, seen: str) -> None:
         """Refuse to lose a repository that cannot be read, unless each bound volume has a backup in another one."""
-        catalog = self.catalog()
         with ReachableManagers(self.ctx, "", peers=self.cluster.hosts).open(None) as manager:
-            if manager is None:
-                uncovered = ["any volume, because no manager lists them"]
-            else:
-                uncovered = [
-                    volume
-                    for volume, binding in sorted(read_bindings(manager[0]).items())
-                    if volume not in self.role.settings.excluded and not catalog.current(volume, binding.copy)
-                ]
+            bindings = read_bindings(manager[0]) if manager else None
+        if bindings is None:
+            # Chosen keepers have the same backups.
+            is_covered = self.role.settings.chosen and self.catalog().asked.keys() - {host}
+            uncovered = [] if is_covered else ["any volume, because no manager lists them"]
+        else:
+            uncovered = sorted(self._uncovered(host, bindings))
         if uncovered:
             what = f"its backup repository cannot be read, and may have the last backup of {', '.join(uncovered)}"
             self._refuse(host, what, seen=seen, cure=f"bring {host} and its repository back into service")
+
+    def _uncovered(self, silent: str, bindings: Mapping[str, Binding]) -> Collection[str]:
+        """Return the volumes without a backup in another repository. With chosen keepers, they get one first."""
+        wanted = self.role.settings
+
+        def find() -> dict[str, str]:
+            catalog = self.catalog()
+            due = {name: one for name, one in bindings.items() if name not in wanted.excluded}
+            return {name: one.host for name, one in due.items() if not catalog.current(name, one.copy)}
+
+        if not (homes := find()) or not wanted.chosen:
+            return homes
+        for host, access in known_hosts(self.ctx, sorted({*homes.values()} - {silent})).items():
+            volumes = sorted(name for name in homes if homes[name] == host)
+            self.ctx.run.progress(f"{host}: backing up {', '.join(volumes)}, because {silent} does not answer")
+            with suppress(HostError):  # it also fails if only the silent keeper gets no backup
+                run_job(self.ctx, connect_briefly(self.ctx, access), "now", *volumes, what="the backup failed")
+        abandoned = self.ctx.fleet.limits.abandon
+        return [name for name, host in find().items() if f"{host}/{name}" not in abandoned]
 
     def collect(self) -> None:
         """Make the former keepers hand over. One that does not answer does so when its own settings change."""
@@ -211,6 +229,9 @@ class History:
         if places:
             port = "" if self.role.settings.url else f" at port {self.role.settings.port}/tcp"
             return f"check that {' or '.join(places)} has free space, and that {host} reaches it{port}"
+        if self.role.settings.chosen:
+            others = " or ".join(keeper for keeper in self.role.settings.keepers if keeper != host)
+            return f"bring {others} back into service" if others else "add a second host in an update of its own first"
         key = f"clusters.{self.cluster.name}.backup.volumes.to"
         return f"bring another repository in {key} into service; a new one may need an update of its own first"
 

@@ -6,6 +6,7 @@ import re
 from collections.abc import Collection, Sequence
 from contextlib import ExitStack
 from functools import partial
+from itertools import pairwise
 from urllib.parse import urlsplit
 
 from metalswarm.advice import on_host
@@ -15,6 +16,7 @@ from metalswarm.docker.data import data_folder
 from metalswarm.errors import HostError, HostFault
 from metalswarm.features.backups.guard import guard_host, guard_silent_keeper, guard_update
 from metalswarm.features.backups.history import CONFIG, FORMER_LOGIN, LOGIN, UNFILLED, History, histories
+from metalswarm.features.backups.history_plan import consent_to_end
 from metalswarm.features.backups.login import read_login
 from metalswarm.features.backups.peers import Erasures
 from metalswarm.features.backups.plan import gets_history
@@ -60,7 +62,13 @@ class Host(OnHost[BackupRole, Sequence[Difference]]):
         """Open a URL while the timer still has its working settings."""
         if not (role := self.spec):
             return
-        install_programs(self.ssh, self.ctx.run.deadline(self.ctx.fleet.deadlines.packages), keeps=role.keeps)
+        try:
+            install_programs(self.ssh, self.ctx.run.deadline(self.ctx.fleet.deadlines.packages), keeps=role.keeps)
+        except HostError as error:
+            if error.fault is HostFault.NOT_READY:
+                off = consent_to_end(self.ctx.fleet.clusters[role.cluster])
+                error.next_step = f"{error.next_step}. {off}" if error.next_step else off
+            raise
         if role.settings.url:
             with staged(self.ctx, self.ssh, role, "trial") as script:
                 self._open(role, script)
@@ -109,6 +117,8 @@ class Host(OnHost[BackupRole, Sequence[Difference]]):
             guard_host(ctx, access)
 
     def _install(self, role: BackupRole) -> None:
+        if self.change.old and self.change.old.cluster != role.cluster:
+            guard_host(self.ctx, self.access, role.cluster)
         marks = [_UNVERIFIED]
         if gets_history(self.change.old, role) or (role.keeps and self.ssh.read(CONFIG) is None):
             marks.append(UNFILLED)
@@ -218,8 +228,10 @@ _OLDEST = {"restic": (0, 14), "rclone": (1, 54)}
 def install_programs(ssh: Ssh, deadline: Deadline, *, keeps: bool) -> None:
     """Install the missing programs, and refuse those that are too old."""
     names = ("restic", "rsync", "tar", *(["rclone"] if keeps else []))
-    for name in ssh.script('for name; do command -v "$name" >/dev/null || echo "$name"; done', *names).stdout.split():
-        packages_of(ssh).ensure(name, "*", deadline, pin=False)
+    missing = ssh.script('for name; do command -v "$name" >/dev/null || echo "$name"; done', *names).stdout.split()
+    # Each installation refreshes the package lists, so it takes the next package along.
+    for name, following in pairwise([*missing, ""]):
+        packages_of(ssh).ensure(name, "*", deadline, pin=False, along=following)
     for name in names:
         if name in _OLDEST:
             check_version(ssh.access.host, name, ssh.run([name, "version"]).stdout)

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from metalswarm.actions import Line
 from metalswarm.cluster.verdict import Difference
+from metalswarm.compose.previews.changes import Plans, StacksUpdate
+from metalswarm.compose.services.volumes import is_pin
 from metalswarm.features.backups.history_plan import consent_to_drop
 from metalswarm.features.backups.scripts import REVISION
 from metalswarm.features.contract import Feature, Plan
-from metalswarm.settings.sections.volume_backups import BackupRole
+from metalswarm.settings.sections.volume_backups import BackupRole, VolumeBackups
 from metalswarm.settings.spec import Fleet
+from metalswarm.volumes.previews.announce import consumers_of
 
 
 class Backups(Feature[BackupRole, Sequence[Difference]]):
@@ -38,6 +41,17 @@ class Backups(Feature[BackupRole, Sequence[Difference]]):
             parts.append("the backups get a new password")
         return Line("; ".join(parts))
 
+    def describe_services(self, old: Fleet, new: Fleet, updates: Mapping[str, StacksUpdate]) -> Iterator[Line]:
+        """Name the volumes whose backups begin, or go to other places."""
+        for id_, update in updates.items():
+            if id_ not in new.clusters or not (wanted := new.clusters[id_].backup.volumes):
+                continue
+            before = old.clusters[id_].backup.volumes if id_ in old.clusters else None
+            known = _saved_volumes(update.last, before) if before and before.to == wanted.to else set()
+            if names := sorted(_saved_volumes(update.now, wanted) - known):
+                volumes = f"volume{'s' * (len(names) > 1)} {', '.join(names)}"
+                yield Line(f"{new.clusters[id_].name}: backups of {volumes} go to {', '.join(wanted.to)}")
+
     def plan(self, spec: BackupRole | None, seen: Sequence[Difference]) -> Plan:
         return Plan(tuple(seen))
 
@@ -49,7 +63,8 @@ class Backups(Feature[BackupRole, Sequence[Difference]]):
             # A host on hold may be dead, and then its own volumes exist only on the other keepers.
             keepers = [one.name for one in known if one and not one.given_up and (one.name in erased or not one.hold)]
             is_unconsented = {*keepers} - {*new.limits.drop_backups}
-            if cluster.backup.volumes and is_unconsented and {*keepers} <= {*erased}:
+            # Chosen keepers are reinstalled in turn. The update asks a single one whether it has any backups.
+            if before and not before.chosen and cluster.backup.volumes and is_unconsented and {*keepers} <= {*erased}:
                 yield (
                     f"{cluster.name}: reinstalling {', '.join(keepers)} would erase all volume backups\n"
                     f"  next: undo that, add another host to `clusters.{cluster.name}.backup.volumes.to` in the stack "
@@ -57,9 +72,16 @@ class Backups(Feature[BackupRole, Sequence[Difference]]):
                 )
 
 
+def _saved_volumes(plans: Plans, wanted: VolumeBackups) -> set[str]:
+    """Pinned directories have a line of their own."""
+    written = (name for service in consumers_of(plans) if service.is_bindable for name in service.written)
+    return {name for name in written if name not in wanted.excluded and not is_pin(name)}
+
+
 def gets_history(old: BackupRole | None, new: BackupRole) -> bool:
     """Return True if a host begins to maintain a repository, which may lack the earlier backups."""
-    return new.maintains and not (old and old.maintains and old.settings.url == new.settings.url)
+    is_same = old and old.maintains and (old.cluster, old.settings.url) == (new.cluster, new.settings.url)
+    return new.maintains and not is_same
 
 
 def _describe_repositories(old: BackupRole | None, new: BackupRole) -> Iterator[str]:

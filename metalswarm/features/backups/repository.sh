@@ -109,6 +109,14 @@ warn_of_loss() {
     echo "the repository on $place was gone, WITH ALL EARLIER BACKUPS; an empty one was created"
 }
 
+# Nobody has asked for this keeper, so the repository of the host's former cluster must not stop the update.
+set_aside() {
+    local former
+    former=$state/repository.$(date +%Y%m%dT%H%M%SZ)
+    mv -T "$state/repository" "$former"
+    echo "its backup repository belonged to another cluster or seed. It is kept in $former, until you delete it"
+}
+
 # Standard input: the user's own password or an empty line, then the passwords of earlier seeds.
 do_open() {
     local limit=90 passwords password key said
@@ -132,6 +140,11 @@ do_open() {
         [ -z "$key" ] || patiently add_key "$password" "$RESTIC_PASSWORD"
     done
     key=$(key_of "$RESTIC_PASSWORD")
+    if [[ -z $key && -n $chosen ]]; then
+        set_aside
+        printf '%s\n' "${passwords[@]}" | chosen='' do_open
+        return
+    fi
     [ -n "$key" ] || fail "the repository has another password"
     for password in "${passwords[@]:1}"; do
         key=$(key_of "$password")
@@ -162,7 +175,7 @@ do_serve() {
     wait $server
 }
 
-is_full() { (($(free_bytes "$state/repository") < reserve)); }
+is_full() { (($(free_bytes "$state/repository") < $(reserve_in "$state/repository" 2))); }
 
 await_server() {
     local limit=60 said end=$((SECONDS + 60))

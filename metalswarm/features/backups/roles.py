@@ -24,7 +24,8 @@ def assign_roles(fleet: Fleet, problems: Problems) -> Fleet:
     for cluster in fleet.clusters.values():
         if not (wanted := cluster.backup.volumes):
             continue
-        for what, allowed in _url_problems(fleet, cluster, wanted) if wanted.url else _problems(fleet, cluster, wanted):
+        find_problems = _url_problems if wanted.url else _problems
+        for what, allowed in () if wanted.chosen else find_problems(fleet, cluster, wanted):
             problems.add(("clusters", cluster.name, "backup", "volumes", "to"), what, allowed, value=[*wanted.to])
         if {*wanted.keepers} & {*cluster.hosts} and wanted.port in (*_TAKEN, cluster.swarm.port):
             path = ("clusters", cluster.name, "backup", "volumes", "port")
@@ -50,14 +51,15 @@ def is_in_service(fleet: Fleet, name: str) -> bool:
 
 def _problems(fleet: Fleet, cluster: ClusterSpec, wanted: VolumeBackups) -> Iterator[tuple[str, str]]:
     if len(wanted.to) == 1 and wanted.to[0] in cluster.hosts:
-        yield "would have the only backup of its own volumes", "two hosts or more, or one outside the cluster"
+        yield "would have the only backup of its own volumes", "two hosts or more, one outside the cluster, or no `to`"
     others = [(one, one.backup.volumes) for one in fleet.clusters.values() if one is not cluster]
     for name in wanted.keepers:
         host = fleet.hosts.get(name)
         if host is None or not is_in_service(fleet, name):
             yield f"has {name}, which is not in service", "hosts of a cluster, or with the purpose ready or docker"
         elif taken := [one.name for one, theirs in others if theirs and name in (*one.hosts, *theirs.keepers)]:
-            yield f"has {name}, which takes part in the backups of {taken[0]}", "hosts that serve one cluster's backups"
+            allowed = f"hosts that serve one cluster's backups, or `clusters.{taken[0]}.backup.volumes: none`"
+            yield f"has {name}, which takes part in the backups of {taken[0]}", allowed
         elif blocked := [one for one in fleet.members(cluster.id) if _blocks(host, one, wanted.port)]:
             allowed = f"a host that admits them; add them to `firewall.ports.{wanted.port}`"
             yield f"has {name}, whose firewall blocks {', '.join(one.access.own_address for one in blocked)}", allowed

@@ -10,9 +10,12 @@
 # shellcheck shell=bash disable=SC2154,SC2034,SC2046,SC2086
 
 paused=/run/$name.paused-${INVOCATION_ID:-}
-upload_failed=75 first_delay=300
+upload_failed=75 first_delay=300 patience=900
 
 is_excluded() { [[ " $excluded " == *" $1 "* ]]; }
+
+# is_target PLACE: succeeds if the volumes of this host are saved there.
+is_target() { [[ $1 != "$self" || -n $chosen ]]; }
 
 # Prints the last ID in the marker, or nothing if the volume needs no backup here. Its first part is the series.
 copy_id() {
@@ -126,14 +129,14 @@ wanted_places() {
         ! is_pin "$2" || [ -e "$2/directories" ] || return 0 # its service has yet to start
     fi
     for place in "${!urls[@]}"; do
-        [ "$place" != "$self" ] || continue
+        is_target "$place" || continue
         if [ "$1" = now ] || is_due "$2" "$place"; then echo "$place"; fi
     done
 }
 
 # back_up due|now VOLUME...
 back_up() {
-    local volume places group groups application grouped=''
+    local mode=$1 volume places group groups application grouped=''
     local -A refusals=() groups_of=() places_of=()
     failed=0
     for volume in "${@:2}"; do
@@ -188,10 +191,29 @@ attempt() {
     do_resume
 }
 
+# Succeeds for an error that a release, a move, a peak of load, or the setup or reboot of a keeper causes.
+is_passing() {
+    [[ $1 == *"during the copy"* || $1 == *"is being moved"* || $1 == *"moved or replaced meanwhile"* ]] ||
+        [[ $1 == *"in the pause"* ]] ||
+        [[ -z $at_url && ($1 == *"its server does not answer"* || $1 == *"its login is refused"*) ]]
+}
+
+# is_withheld VOLUME ERROR: the timer tries again, so it reports a passing error only when that has lasted.
+is_withheld() {
+    local first=$1/.backup/disturbed
+    if [ "$mode" = due ] && is_passing "$2"; then
+        [ -e "$first" ] || touch "$first"
+        (($(date +%s) - $(modified "$first") < patience))
+    else
+        rm -f "$first"
+        return 1
+    fi
+}
+
 # report VOLUMES ERROR
 report() {
     local volume
-    for volume in $1; do echo "$2" >"$volume/.backup/error"; done
+    for volume in $1; do is_withheld "$volume" "$2" || echo "$2" >"$volume/.backup/error"; done
     [ -z "$2" ] || { echo "$1: $2" >&2; failed=1; }
 }
 
@@ -242,6 +264,7 @@ do_save() {
     shift
     read -ra volumes <<<"$*"
     check_unmoved "${volumes[@]}"
+    reserve=$(reserve_in . 1)
     mapfile -t sources < <(sources_of "${volumes[@]}")
     copies=("${volumes[@]/%//staging}")
     trap '(($(free_bytes .) >= reserve)) || rm -rf --one-file-system -- "${copies[@]}"' EXIT
@@ -292,6 +315,8 @@ upload() {
     [ -z "$complete" ] || postpone 0 "$@"
 }
 
+too_slow() { fail "the copy took longer than $max_pause s $1; increase backup.volumes.max_pause, or name a dump command"; }
+
 stage() {
     local began status=0 running
     guarded 0 copy_live "$@"
@@ -305,10 +330,7 @@ stage() {
     do_resume
     case $status in
     0) echo "paused for $(($(milliseconds) - began)) ms;" ;;
-    124 | 137)
-        postpone $((interval / 2)) "$@"
-        fail "the copy took longer than $max_pause s; increase backup.volumes.max_pause, or name a dump command"
-        ;;
+    124 | 137) too_slow "in the pause" ;;
     *) fail "$(<"$1/.backup/log")" ;;
     esac
 }
@@ -341,13 +363,25 @@ mirror() {
     copy_exactly --delete "$1/" "$2/" || [[ $? == $3 ]]
 }
 
+# Each pass after the first has about the work of the copy in the pause. If none is fast enough, nothing is paused.
 do_copy_live() {
-    for volume in "$@" "$@"; do
-        touch -d '1 second ago' "$volume/.backup/next"
-        sources_of "$volume" | while IFS= read -r path; do [[ ! -d $path && ! -f $path ]] || sync -f "$path"; done
-        refresh "$volume" '2[34]' # files have changed or vanished
-        mv "$volume/.backup/next" "$volume/.backup/staged"
+    local pass began spent allowed
+    printf -v allowed %.0f "${max_pause}e3"
+    allowed=$((allowed > 4000 ? allowed - 2000 : allowed / 2)) # Docker's commands and the checks need the rest
+    for pass in 1 2 3 4; do
+        spent=0
+        for volume; do
+            touch -d '1 second ago' "$volume/.backup/next"
+            sources_of "$volume" | while IFS= read -r path; do [[ ! -d $path && ! -f $path ]] || sync -f "$path"; done
+            began=$(milliseconds)
+            refresh "$volume" '2[34]' # files have changed or vanished
+            spent=$((spent + $(milliseconds) - began))
+            mv "$volume/.backup/next" "$volume/.backup/staged"
+        done
+        ((pass == 1 || spent >= allowed)) || return 0
     done
+    postpone $((interval / 2)) "$@"
+    too_slow "without a pause"
 }
 
 # copy_paused CONTAINERS VOLUME...
@@ -404,7 +438,7 @@ do_dump() {
 # Succeeds if the timer has yet to save the volume somewhere.
 is_pending() {
     [ -e "$1/.backup/copy-$(copy_id "$1")" ] || return 0
-    for place in "${!urls[@]}"; do [ "$place" = "$self" ] || ! is_due "$1" "$place" || return 0; done
+    for place in "${!urls[@]}"; do ! is_target "$place" || ! is_due "$1" "$place" || return 0; done
     return 1
 }
 

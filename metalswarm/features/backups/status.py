@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
+from functools import partial
 from time import time
 from typing import Any
 
 from metalswarm.advice import Problem, on_host
 from metalswarm.context import Context
-from metalswarm.errors import ClusterError, HostError
+from metalswarm.errors import ClusterError, HostError, HostFault
 from metalswarm.features.status import ClusterView, FeatureStatus
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.spec import ClusterSpec
@@ -25,6 +27,8 @@ from metalswarm.volumes.stock.copies import off_limits
 
 _GRACE_SECONDS = 600
 _LOCK_WAIT = "waiting for the repository"
+_TOO_SLOW = re.compile(r"the copy took longer than ([\d.]+) s")
+_FULL = "its disk has less free space than backup.volumes.reserve"
 
 
 @dataclass(frozen=True)
@@ -106,20 +110,22 @@ def observe(ctx: Context, view: ClusterView) -> ClusterBackups | None:
     if not (wanted := cluster.backup.volumes):
         return None
     due = [one for one in volumes if one.home and needs_backup(one.name, one.services, wanted.excluded)]
+    cures: dict[str, str] = {}
 
     def ask(host: str) -> dict[str, Attempt]:
         try:
             return {} if off_limits(ctx, host) else read_attempts(ctx, host)
         except HostError as error:
+            if error.fault is HostFault.COMMAND:  # such as a script that a failed update has not installed
+                cures[host] = error.next_step
             return {one.name: Attempt(error=error.brief) for one in due}
 
     attempts, catalog = in_parallel(ask, sorted({one.home for one in due})), read_catalog(ctx, cluster.id)
-    found = {
-        one.name: compare_backups(one, catalog, wanted.seconds, time(), *attempts[one.home].get(one.name, Attempt()))
-        for one in due
-    }
-    if cure := _cure(cluster, catalog):
-        found = {name: replace(backup, next_step=cure) for name, backup in found.items()}
+    compare = partial(compare_backups, catalog=catalog, interval=wanted.seconds, now=time(), at_home=wanted.chosen)
+    found = {one.name: compare(one, **attempts[one.home].get(one.name, Attempt())._asdict()) for one in due}
+    for one in due:
+        if cure := _cure(cluster, catalog) or cures.get(one.home):
+            found[one.name] = replace(found[one.name], next_step=cure)
     others = catalog.other_writers([volume.copy for volume in volumes], time()) if wanted.url else {}
     return ClusterBackups(cluster.name, found, tuple(_faults(ctx, cluster, catalog)), _gaps(ctx, cluster), others)
 
@@ -134,25 +140,25 @@ def _gaps(ctx: Context, cluster: ClusterSpec) -> list[Gap] | None:
 
 
 def compare_backups(
-    volume: VolumeStatus, catalog: Catalog, interval: int, now: float, since: int, error: str
+    volume: VolumeStatus, catalog: Catalog, interval: int, now: float, since: int, error: str, *, at_home: bool = False
 ) -> BackupStatus:
-    """Check that each place but the volume's own host has a recent backup.
+    """Check that each place has a recent backup.
 
     :param since: when the volume came to its host, or the configuration changed. The next backup may be under way.
     :param error: of the last attempt.
+    :param at_home: a keeper on the volume's own host counts too.
     """
     limit = now - 1.5 * interval - _GRACE_SECONDS
-    own = [one for one in catalog.current(volume.name, volume.copy) if one.place != volume.home]
-    places = [place for place in catalog.asked if place != volume.home]
+    ignored = "" if at_home else volume.home
+    places = [place for place in catalog.asked if place != ignored]
+    own = [one for one in catalog.current(volume.name, volume.copy) if one.place != ignored]
     late = [place for place in places if not any(one.place == place and one.taken >= limit for one in own)]
-    fault = "" if places else "no repository on another host answers"
-    has_failed = error and not error.startswith(_LOCK_WAIT)
-    if late and (has_failed or since < limit):
+    status = BackupStatus(error=error, unasked=tuple(sorted({*catalog.silent} - {volume.home})))
+    if late and (since < limit or (error and not error.startswith(_LOCK_WAIT))):
         fault = f"its backup on {', '.join(late)} is overdue"
-    status = BackupStatus(fault=fault, error=error, unasked=tuple(sorted({*catalog.silent} - {volume.home})))
-    if not places and status.unasked:
-        cure = f"bring {' or '.join(status.unasked)} back into service"
-        status = replace(status, next_step=f"{cure}, or name another place in backup.volumes.to of {volume.cluster}")
+        status = replace(status, fault=fault, next_step=_cure_for_size(volume, error))
+    elif not places or (status.unasked and places == [volume.home]):
+        status = _without_places(volume, status)
     if own and own[-1].taken > now + _GRACE_SECONDS:  # it would pass for the latest one, whatever comes after it
         status = replace(
             status,
@@ -162,6 +168,29 @@ def compare_backups(
             "the IDs",
         )
     return replace(status, time=own[-1].time, age=max(0, int(now - own[-1].taken))) if own else status
+
+
+def _without_places(volume: VolumeStatus, status: BackupStatus) -> BackupStatus:
+    cure = f"bring {' or '.join(status.unasked)} back into service"
+    step = f"{cure}, or name another place in backup.volumes.to of {volume.cluster}" if status.unasked else ""
+    return replace(status, fault="no repository on another host answers", next_step=step)
+
+
+def _cure_for_size(volume: VolumeStatus, error: str) -> str:
+    """Return the advice for a volume that is too large for its pause or its disk; empty for any other error."""
+    key, again = f"clusters.{volume.cluster}.backup.volumes", f"`metalswarm volume backup {volume.name}`"
+    exclude = f"If it needs no backup, add `{volume.name}` to `{key}.exclude`"
+    if slow := _TOO_SLOW.search(error):
+        return (
+            f"if its clients can wait that long, set `{key}.max_pause: {6 * float(slow[1]):g}` in the stack file, and "
+            f"run `pulumi up` and {again}. For a database, a command under `{key}.dump` needs no pause. {exclude}"
+        )
+    if "(backup.volumes.reserve)" in error:
+        return (
+            f"make room on Docker's disk of {volume.home} for a copy of the volume, and run {again}. To leave less "
+            f"space free, set `{key}.reserve`. {exclude}"
+        )
+    return ""
 
 
 def _cure(cluster: ClusterSpec, catalog: Catalog) -> str:
@@ -177,4 +206,8 @@ def _faults(ctx: Context, cluster: ClusterSpec, catalog: Catalog) -> Iterator[Pr
             yield Problem(what, _cure(cluster, catalog) or f"look at the backup server on {place}, and at the network")
     for place, fault in catalog.faults.items():
         check = on_host(catalog.asked[place], "systemctl start metalswarm-backup-check")
-        yield Problem(f"the backup repository of {cluster.name} on {place}: {fault}", f"correct that, then run {check}")
+        key = f"clusters.{cluster.name}.backup.volumes"
+        room = f"make room on {place}, or name hosts with larger disks or a URL in `{key}.to`"
+        cure = f"{room}. To keep fewer backups, lower `{key}.keep`" if fault == _FULL else ""
+        what = f"the backup repository of {cluster.name} on {place}: {fault}"
+        yield Problem(what, cure or f"correct that, then run {check}")

@@ -9,6 +9,7 @@ from typing import Annotated, Any, Literal, Self
 from pydantic import Field, PlainValidator, model_validator
 
 from metalswarm.settings.data_folder import USUAL_FOLDER
+from metalswarm.settings.models.backup_model import BackupModel
 from metalswarm.settings.models.boot_model import BootModel, SystemModel
 from metalswarm.settings.models.features import ClusterFeatures, PoolFeatures, StackFeatures
 from metalswarm.settings.models.hardware_model import (
@@ -34,7 +35,6 @@ from metalswarm.settings.sections.private_network import PrivateNetworkSetting
 from metalswarm.settings.sections.renamed import Renamed
 from metalswarm.settings.spec import (
     Availability,
-    BackupSpec,
     Deadlines,
     DockerSpec,
     EngineRule,
@@ -224,7 +224,7 @@ class ClusterModel(ClusterFeatures):
     manager: ManagerModel = ManagerModel()
     identity: Identity = Identity()
     override: list[Annotated[str, Rules(schema={"enum": list(OVERRIDES)})]] = Field(default_factory=list)
-    backup: BackupSpec = BackupSpec()
+    backup: BackupModel = BackupModel()
     stacks: dict[StackName, DockerStack] = Field(default_factory=dict)
     workloads: WorkloadsModel = WorkloadsModel()
     safe_updates: bool = True

@@ -56,16 +56,13 @@ class Identity(Setting):
 
 
 @dataclass(frozen=True)
-class BackupSpec(Setting):
-    """Backups before a change that removes or reinstalls a manager or Consul server.
+class BackupSpec:
+    """The resolved key `backup`; see :class:`metalswarm.settings.models.backup_model.BackupModel`.
 
-    :ivar automatic: make these backups.
-    :ivar folder: folder for the files; default: `backups/<project>.<stack>` in the data folder.
-    :ivar keep: number of backups to keep.
-    :ivar volumes: scheduled backups of the bound volumes; default: none.
+    :ivar volumes: None without scheduled backups.
     """
 
     automatic: bool = True
     folder: str | None = None
-    keep: Positive = 10
+    keep: int = 10
     volumes: VolumeBackups | None = None

@@ -120,7 +120,13 @@ class VolumesUpdate:
         backups = self.old.clusters[self.cluster].backup.volumes
         if not backups or host not in backups.keepers:
             return
-        if self.new.clusters[self.cluster].backup.volumes:
+        wanted = self.new.clusters[self.cluster].backup.volumes
+        if wanted and wanted.to == (host,):
+            consent = f"`limits.drop_backups: [{host}]`"
+            yield Line(
+                f"the volume backups on {host} WILL BE ERASED, without a copy; if it has any, this needs {consent}"
+            )
+        elif wanted:
             yield Line(f"the volume backups on {host} WILL BE ERASED, after they are copied to the other keepers")
         else:
             yield Line(f"the volume backups on {host} WILL BE ERASED, without a copy, because backups end")

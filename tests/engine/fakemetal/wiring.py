@@ -10,6 +10,7 @@ import metalswarm.consul.join
 import metalswarm.consul.leave
 import metalswarm.deployment.deploy
 import metalswarm.docker.engine
+import metalswarm.features.backups.host
 import metalswarm.features.host
 import metalswarm.machine.boot
 import metalswarm.machine.lifecycle
@@ -58,6 +59,7 @@ for module, names in {
 # Nothing runs on this metal, so nothing is drained or rebooted.
 metalswarm.rollout.rolling.rolling = lambda ctx, host, access, layer: nullcontext(at_once)
 metalswarm.rollout.system.change_system = metalswarm.features.host.change_features = lambda *given: []
+metalswarm.features.backups.host.guard_update = metalswarm.features.backups.host.guard_host = lambda *given: None
 metalswarm.features.host.remove_features = lambda *given: None
 metalswarm.features.host.observe_features = lambda *given: metalswarm.features.host.Findings()
 metalswarm.rollout.reinstall.ReachableManagers.open = lambda self, swarm, **_: nullcontext(None)

@@ -30,7 +30,7 @@ _GUIDES = {
     "StorageModel": "[Disks and mirrors](../bare-metal/disks.md)",
     "SystemModel": "[Systems and answer files](../bare-metal/systems.md)",
     "TuningModel": "[Tune a pool](../servers/tune-pool.md)",
-    "VolumeBackups": "[Volume backups](../data/volume-backups.md)",
+    "VolumeBackupsModel": "[Volume backups](../data/volume-backups.md)",
 }
 
 

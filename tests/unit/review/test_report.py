@@ -42,7 +42,8 @@ a new seed:
       clusters.blue.identity.swarm: ['1', 1 of seed 2]
     n2: *rotated
 values for Compose files:
-  edit: {clusters: {blue: {stacks: {shop: {files: shop.yml, environment: {PASSWORD: hunter2}}}}}}
+  edit:
+    clusters: {blue: {backup: {volumes: none}, stacks: {shop: {files: shop.yml, environment: {PASSWORD: hunter2}}}}}
   changed: {}
 another purpose:
   edit: {pools: {core: {hosts: [n1, n2, n3]}, engines: null}, docker: {daemon: {mtu: 1450}}}

@@ -50,7 +50,8 @@ def edited(**changes: Any) -> dict[str, Any]:
         (edited(docker__version="24.*", pools__spare__power="on"), {}, "(hosts n4; docker)"),
         (document(), {"n3": {"address": "10.0.0.33"}}, "(hosts n3)"),
         (edited(deadlines={"boot": 60}), {}, ""),
-        (edited(clusters__blue__stacks={"shop": "shop.yml"}), {}, "(services of blue)"),
+        (edited(clusters__blue__stacks={"shop": "shop.yml"}), {}, "(hosts n1, n2; clusters blue)"),  # backups begin
+        (edited(clusters__blue__safe_updates=False), {}, "(services of blue)"),
     ],
 )
 def test_what_differs_is_named_and_the_hosts_are_those_of_the_last_update(
@@ -94,7 +95,7 @@ def test_services_are_those_of_the_last_update_too(tmp_path: Path) -> None:
     )
     assert compared_fleet(last, state_of(last)) == (last, "")
     fleet, line = compared_fleet(small_fleet(tmp_path), state_of(last))
-    assert "(clusters blue)" in line
+    assert "(hosts n1, n2; clusters blue)" in line
     assert fleet.clusters["blue"].stacks == last.clusters["blue"].stacks
 
 
