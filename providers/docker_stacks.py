@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -18,6 +19,7 @@ from metalswarm.compose.builds.withholding import lost_build_files
 from metalswarm.compose.consul import untrusted_rotations
 from metalswarm.compose.previews.first_start import ignored_passwords
 from metalswarm.compose.previews.handovers import describe_handovers
+from metalswarm.compose.previews.image_data import describe_unasked_images
 from metalswarm.compose.previews.unasked import lost_dotenvs, unasked_changes
 from metalswarm.compose.previews.volume_drivers import ignored_drivers
 from metalswarm.deployment.record import Record, plans_in, services_in, stack_of, with_consul_in
@@ -64,6 +66,7 @@ class DockerStacksProvider(HostResource):
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
         from metalswarm.compose.syntax.names import HTTPS, PORTAINER
         from metalswarm.deployment.deploy import deploy_stacks
+        from metalswarm.deployment.image_volumes import image_notes
         from metalswarm.features.https.gate import RouteGate
         from metalswarm.features.https.release import await_managers, provide_certificates
         from metalswarm.portainer.registration import register
@@ -98,7 +101,13 @@ class DockerStacksProvider(HostResource):
             nonlocal record
             record = record.with_failed_versions(versions)
 
+        def with_image_volumes() -> Record:
+            asked = image_notes(process.ctx(str(props["owner"])), str(props["cluster"])).names
+            names = {service: own for service, own in {**(record.image_volumes or {}), **asked}.items() if own}
+            return record if record.image_volumes is None else replace(record, image_volumes=names)
+
         try:
+            record = replace(record, image_volumes=volumes.name_anonymous())
             services = deploy_stacks(
                 process.ctx(str(props["owner"])),
                 str(props["cluster"]),
@@ -119,8 +128,9 @@ class DockerStacksProvider(HostResource):
         except MetalError as error:
             if isinstance(error, PlanRefused) and volumes.withdraw_placements():
                 raise
-            raise Unfinished(str(error), id_=self.identity(props), outputs=record.outputs()) from error
-        return {"deployed": services, "services": services, "marked": True}
+            raise Unfinished(str(error), id_=self.identity(props), outputs=with_image_volumes().outputs()) from error
+        names = with_image_volumes().image_volumes
+        return {"deployed": services, "services": services, "marked": True, "image_volumes": names}
 
     def attempt(self, before: dict[str, Any], props: dict[str, Any]) -> dict[str, Any]:
         return self._record(before, props).beginning(props).outputs()
@@ -160,7 +170,7 @@ class DockerStacksProvider(HostResource):
             lines.append(Line(f"missing images are sent to {', '.join(hosts)}, and built first if no host has them"))
         lines += (Line(f"Consul gets the present token of stack {name}") for name in olds.get("wrong_tokens") or ())
         process.preview.note_deployed(str(news["cluster"]), record, logins=record.has_other_logins(news))
-        for line in (*lines, *describe_handovers(record.plans, plans)):
+        for line in (*lines, *describe_handovers(record.plans, plans), *describe_unasked_images(record.plans, plans)):
             process.preview.note_line(line.about([str(news["cluster"])], f"{news['cluster']}: {line}"))
         return ("services",) if lines else ()
 
@@ -186,7 +196,7 @@ class DockerStacks(Resource, module="metalswarm", name="DockerStacks"):
     services and stacks of updates that have failed since; `stopped`, the stacks whose version has failed; `failed`,
     those versions by service. :class:`Record` reads them. `unsupplied` has the hosts that lacked a built image at the
     last refresh, and `wrong_tokens` the stacks whose token Consul lacked. After a failure, `has_tokens` says that
-    Consul may have some.
+    Consul may have some. `image_volumes` has the volumes that the images of the services declare.
     """
 
     def __init__(self, name: str, props: dict[str, Any], opts: pulumi.ResourceOptions | None = None) -> None:

@@ -151,9 +151,7 @@ class FleetPlanProvider(HostResource):
         _refuse_held_rotation(ctx, old.fleet)
         reinstalled = reinstalled_hosts(old, new)
         for cluster in sorted(old.fleet.clusters.keys() & ctx.fleet.clusters.keys()):
-            ClusterVolumes(ctx, cluster, process.warn).check(
-                old.fleet.clusters[cluster].hosts, reinstalled, old.stacks.get(cluster, ())
-            )
+            ClusterVolumes(ctx, cluster, process.warn).check(old.fleet.clusters[cluster].hosts, reinstalled, old.stacks)
         features = used_features(ctx.fleet.hosts.values()).values()
         for feature in features:
             feature.before_update(ctx, old.fleet, reinstalled)

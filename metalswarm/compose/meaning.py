@@ -11,14 +11,13 @@ __all__ = ["Implied", "ReadAs"]
 class Implied(NamedTuple):
     """An adaptation that concerns a service's data or who reaches it, and that its files do not ask for.
 
-    :ivar kind: `volume` for a name of an anonymous volume, `host` for the volume that it follows, or `route`.
+    :ivar kind: `host` for the volume that it follows, or `route`.
     :ivar volume: its name in Docker.
     """
 
     service: str
-    kind: Literal["volume", "host", "route"]
+    kind: Literal["host", "route"]
     volume: str = ""
-    target: str = ""
 
 
 class ReadAs(StrEnum):

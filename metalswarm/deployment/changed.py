@@ -7,8 +7,11 @@ from dataclasses import replace
 
 from metalswarm.actions import Action, Verb
 from metalswarm.compose.deployment import Deployment
+from metalswarm.compose.services.image_volumes import FROM_IMAGE
 from metalswarm.compose.services.volumes import (
     UPDATE_KEYS,
+    Mount,
+    absolute,
     bound_volumes,
     consumers_in,
     exclusive_mounts,
@@ -20,7 +23,7 @@ from metalswarm.deployment.objects import Entry, mounts_of, name_of
 from metalswarm.swarm.spec import OWNER_LABEL
 from metalswarm.swarm.tasks.listing import service_of
 
-__all__ = ["Bound", "rebound", "service_actions", "with_bindings"]
+__all__ = ["Bound", "rebound", "service_actions", "with_bindings", "with_named_volumes"]
 
 Bound = Mapping[str, Collection[str]]
 """The volumes to which each service is bound, by the service's name."""
@@ -55,6 +58,34 @@ def rebound(entry: Entry, bound: Bound) -> Entry | None:
         if writes and (spec.get(key) or {}).get("Order") == "start-first":  # as release 0.3 has deployed it
             spec[key] = {**spec[key], "Order": "stop-first"}
     return None if spec == entry["Spec"] else spec
+
+
+def with_named_volumes(entry: Entry, mounts: Iterable[Mount], bound: Collection[str]) -> Entry:
+    """Return the spec of a running service with these volumes, as its next deployment would write it.
+
+    :param bound: those of the volumes that it gets a constraint for.
+    """
+    spec, template = dict(entry["Spec"]), entry["Spec"]["TaskTemplate"]
+    listed = {absolute(given["Target"]): given for given in template["ContainerSpec"].get("Mounts") or ()}
+    for mount in mounts:
+        named = {"Type": "volume", "Source": mount.source, "Target": mount.target}
+        listed[absolute(mount.target)] = {**named, "VolumeOptions": {"Labels": dict(mount.labels)}}
+
+    def order(given: Entry) -> str:
+        return given["Target"] if FROM_IMAGE in ((given.get("VolumeOptions") or {}).get("Labels") or ()) else ""
+
+    own = service_of(entry).constraints
+    constraints = [*with_volumes(own, {*bound_volumes(own), *bound})]
+    spec["TaskTemplate"] = {
+        **template,
+        "ContainerSpec": {**template["ContainerSpec"], "Mounts": sorted(listed.values(), key=order)},
+        "Placement": {**(template.get("Placement") or {}), "Constraints": constraints},
+    }
+    for key in filter(spec.get, _ORDERED):
+        spec[key] = {**spec[key], "Order": "stop-first"}
+        if spec[key].get("FailureAction") == "rollback":  # the earlier version would start without the data
+            spec[key]["FailureAction"] = "pause"
+    return spec
 
 
 def service_actions(

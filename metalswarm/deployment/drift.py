@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from itertools import product
 from typing import Any
 
 from metalswarm.actions import Line, Verb, named
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.digest import digest_with
+from metalswarm.compose.services.image_volumes import named_in
 from metalswarm.compose.services.volumes import bound_volumes, with_volumes
 from metalswarm.deployment.images import has_hand_image
-from metalswarm.deployment.objects import Entry, labels_of, name_of
+from metalswarm.deployment.objects import Entry, labels_of, mounts_of, name_of
 from metalswarm.swarm.spec import NAMESPACE
 from metalswarm.swarm.tasks.jobs import as_deployed
 
@@ -62,12 +64,26 @@ def digest_service(entry: Entry, seed: bytes) -> str:
 def is_as_recorded(entry: Entry, recorded: str, seed: bytes) -> bool:
     """Return True if nobody has changed a service. Its first binding may have made it stop-first."""
     spec = entry["Spec"]
-    variants = [entry]
+    variants = [entry, *_before_naming(entry)]
     if bound_volumes((spec["TaskTemplate"].get("Placement") or {}).get("Constraints") or ()):
         variants.append(
             {"Spec": {**spec, "UpdateConfig": {**(spec.get("UpdateConfig") or {}), "Order": "start-first"}}}
         )
     return any(digest_service(variant, seed) == recorded for variant in variants)
+
+
+def _before_naming(entry: Entry) -> Iterator[Entry]:
+    """Yield the settings that a service may have had before an update gave names to the volumes of its image."""
+    spec, template = entry["Spec"], entry["Spec"]["TaskTemplate"]
+    if not (named := named_in(mounts_of(entry))):
+        return
+    mounts = [mount for mount in template["ContainerSpec"]["Mounts"] if mount["Target"] not in named]
+    template = {**template, "ContainerSpec": {**template["ContainerSpec"], "Mounts": mounts}}
+    orders: tuple[dict[str, str], ...] = ({}, {"Order": "start-first"})
+    for order, action, rollback_order in product(orders, ({}, {"FailureAction": "rollback"}), orders):
+        update = {**(spec.get("UpdateConfig") or {}), **order, **action}
+        rollback = {**(spec.get("RollbackConfig") or {}), **rollback_order}
+        yield {"Spec": {**spec, "TaskTemplate": template, "UpdateConfig": update, "RollbackConfig": rollback}}
 
 
 def _settings(spec: Mapping[str, Any]) -> Any:

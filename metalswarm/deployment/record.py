@@ -10,6 +10,8 @@ from typing import Any
 from metalswarm.cluster.diff import BEGUN
 from metalswarm.compose.consul import CONSUL
 from metalswarm.compose.previews.changes import Plans, StacksUpdate
+from metalswarm.compose.previews.image_data import with_image_data
+from metalswarm.compose.services.image_volumes import Names
 
 __all__ = ["Record", "Scope", "plans_in", "services_in", "stack_of", "with_consul_in"]
 
@@ -61,6 +63,7 @@ class Record:
     :ivar retried: stacks that the user has named in this run. They are not stored.
     :ivar failed: the version of each service that has failed since the last release of its stack.
     :ivar has_tokens: see :class:`Scope`.
+    :ivar image_volumes: those that the services have; None if no update has looked for them.
     """
 
     stacks: Mapping[str, str]
@@ -76,6 +79,7 @@ class Record:
     retried: frozenset[str] = frozenset()
     failed: Mapping[str, str] = field(default_factory=dict)
     has_tokens: bool = False
+    image_volumes: Names | None = None
 
     @classmethod
     def of(cls, outputs: _Props, killed: _Props | None = None, retried: frozenset[str] = frozenset()) -> Record:
@@ -97,6 +101,7 @@ class Record:
             unfinished={name: _images(plans.get(name, {})) for name in unfinished},
             tried=frozenset([*outputs.get("tried", ()), *services_in(plans)]) if failed else None,
             has_tokens=bool(outputs.get("has_tokens") or with_consul_in(plans)),
+            image_volumes=outputs.get("image_volumes"),
         )
         stopped = outputs.get("stopped") or {}
         if killed is not None:
@@ -144,6 +149,10 @@ class Record:
 
     def completing(self, update: StacksUpdate) -> StacksUpdate:
         """Add this record to the preview's comparison of old and new inputs."""
+        update, names = self._with_failures(update), self.image_volumes or {}
+        return replace(update, last=with_image_data(update.last, names), now=with_image_data(update.now, names))
+
+    def _with_failures(self, update: StacksUpdate) -> StacksUpdate:
         update = replace(update, drifted=(*self.drifted, *sorted(self.leftovers)), unfinished=self.unfinished)
         if self.tried is None:
             return update
@@ -221,6 +230,7 @@ class Record:
             "stopped": dict(self.stopped),
             **({"failed": dict(self.failed)} if self.failed else {}),
             **({"has_tokens": True} if self.has_tokens else {}),
+            **({} if self.image_volumes is None else {"image_volumes": dict(self.image_volumes)}),
         }
 
 

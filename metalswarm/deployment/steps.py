@@ -15,6 +15,7 @@ from metalswarm.deployment.cleanup import finish_removals, make_way, read_conten
 from metalswarm.deployment.dependencies import Clearing, awaited_stack, neighbours_of, plan_clearings
 from metalswarm.deployment.drift import describe_left_alone, digest_service, is_as_recorded
 from metalswarm.deployment.gate import Gate
+from metalswarm.deployment.image_volumes import with_declared_volumes
 from metalswarm.deployment.images import resolve_rule
 from metalswarm.deployment.ingress import open_ports
 from metalswarm.deployment.manager import deploy_stack, forget_hand_image, services_named, update_service
@@ -203,6 +204,10 @@ class _StackSteps:
         """Do the slow things that change no service, while the old version serves."""
         steps, release, ctx = self._steps, self._release, self._ctx
         steps.supply(ctx, release.name)
+        whole = with_declared_volumes(ctx, self._cluster, self._managers, release.stack, release.waiting, steps.before)
+        if whole != release.stack:
+            release.stack = whole
+            steps.turn.note_new_volumes()
         after_jobs = release.waiting if len(release.stages) > 1 else ()
         stack = release.part(release.waiting)
         images_before_deployment(ctx, self._cluster, self._managers, [stack], steps.before, after_jobs)

@@ -25,6 +25,7 @@ _PAUSE_SECONDS = 0.1
 @dataclass
 class _Request:
     work: Callable[[Bound], None]
+    revision: int
     error: MetalError | None = None
     is_done: bool = False
 
@@ -47,11 +48,17 @@ class Turn:
         self._stalled: set[str] = set()
         self._error: MetalError | None = None
         self._has_changed = False
+        self._revision = 0
         self.is_requested = False
+
+    def note_new_volumes(self) -> None:
+        """Keep later changes from using bindings that were found without these volumes."""
+        with self._guard:
+            self._revision += 1
 
     def deploy(self, ctx: Context, stack: str, work: Callable[[Bound], None]) -> None:
         """Make a change that waits for no task to start. The stack then holds the turn until :meth:`leave`."""
-        request, has_told = _Request(work), False
+        request, has_told = _Request(work, self._revision), False
         with self._guard:
             self._holders.add(stack)
             self._stalled.discard(stack)
@@ -100,11 +107,12 @@ class Turn:
     def _serve(self) -> None:
         """Make all requested changes. After an error of the volumes or of the turn, no further change is made."""
         served: list[_Request] = []
+        revision = self._revision
         try:
             if self._requests and not self._error:
                 with self._with_volumes() as bound:
                     self._has_changed = True
-                    while request := self._next_request():
+                    while request := self._next_request(revision):
                         served.append(request)
                         try:
                             request.work(bound)
@@ -117,14 +125,14 @@ class Turn:
             raise
         finally:
             if self._error:
-                served += iter(self._next_request, None)
+                served += iter(lambda: self._next_request(self._revision), None)
             for request in served:
                 request.error, request.is_done = request.error or self._error, True
             self._serving.release()
 
-    def _next_request(self) -> _Request | None:
+    def _next_request(self, revision: int) -> _Request | None:
         with self._guard:
-            return self._requests.pop(0) if self._requests else None
+            return self._requests.pop(0) if self._requests and self._requests[0].revision <= revision else None
 
     @contextmanager
     def _with_volumes(self) -> Iterator[Bound]:

@@ -231,6 +231,11 @@ class DockerApi:
         image = self._find(f"/images/{name}/json")
         return image_ids(image) if image is not None else frozenset()
 
+    def image_volumes(self, name: str) -> list[str] | None:
+        """Return the paths for which an image declares volumes; None if the engine does not have it."""
+        image = self._find(f"/images/{name}/json")
+        return None if image is None else sorted((image.get("Config") or {}).get("Volumes") or ())
+
     def image_architecture(self, name: str) -> str:
         """Return Docker's name of an image's architecture; empty if the engine does not report one."""
         return str(self._object("GET", f"/images/{name}/json").get("Architecture") or "")

@@ -68,7 +68,10 @@ def imported(tmp_path_factory: pytest.TempPathFactory, pulumi_bin: Path) -> Proj
     described = yaml.safe_load((project.folder / "Pulumi.yaml").read_text())
     described["plugins"]["providers"][0]["path"] = str(launcher.parent)
     (project.folder / "Pulumi.yaml").write_text(yaml.safe_dump(described))
-    shutil.copy(RELEASE / "Pulumi.services.yaml", project.folder / "Pulumi.dev.yaml")
+    # The upgrade step for replicas that have a volume on each host.
+    apart = '{replicas: 2, labels: {metalswarm.stays-with: ""}}'
+    settings = (RELEASE / "Pulumi.services.yaml").read_text().replace("{replicas: 2}", apart)
+    (project.folder / "Pulumi.dev.yaml").write_text(settings)
     (project.folder / "inventory").mkdir()
     shutil.copy(RELEASE / "lab.yaml", project.folder / "inventory")
     project.run("stack", "import", "--stack", "dev", "--file", str(RELEASE / "services.json")).expect()

@@ -37,6 +37,7 @@ SERVICES = {
 }
 VOLUMES = {"data": {}, "pg": {}, "media": {"driver_opts": {"type": "none", "o": "bind", "device": "/srv/media"}}}
 FILES = [("db", "/data/file"), ("wiki", "/data/file"), ("wiki", "/conf"), ("wiki", "/media/file"), ("pg", "/data/file")]
+FILES += [("pg", "/data/pgdata/file")]
 
 
 def push_image_with_volume(stack):
@@ -80,13 +81,11 @@ def last_backups(db):
     return dict(line.split()[:2] for line in says(db.stack, "volume snapshots").splitlines()[1:])
 
 
-def test_an_anonymous_volume_inside_a_named_one_is_a_fault_and_other_gaps_are_named(db):
-    hidden = "no backup of anonymous volume /data/pgdata of service shop_pg: ITS FILES ARE NOT IN volume shop_pg"
+def test_a_volume_of_the_image_inside_a_named_one_is_backed_up_and_gaps_are_named(db):
     update = "".join(db.stack.said)
-    for output in (says(db.stack, "status", 1), update):
-        assert hidden in output
+    for output in (says(db.stack, "status"), update):
         assert "no backup of bind mount /var/tmp of service shop_db" in output
-        assert not re.search("no backup of [^:]* service shop_wiki", output)
+        assert not re.search("no backup of [^:]* service shop_(wiki|pg)", output)
 
 
 def test_the_volumes_of_a_stack_on_one_host_have_one_time(db):
@@ -121,7 +120,7 @@ def test_pinned_directories_return_on_another_host_after_theirs_has_died(db):
         seconds=180,
     )
     stack.fleet = yaml.safe_load((stack.project.folder / "Pulumi.dev.yaml").read_text())["config"]["metalswarm:fleet"]
-    configure(stack, exclude=["shop_pg:/data/pgdata", "/var/tmp"])
+    configure(stack, exclude=["/var/tmp"])
     stack.up(timeout=1200).expect()
     assert contents(db) == {"later"}
     assert stack.ssh("n1", "stat -c '%u %a' '/srv/my wiki'") == "77 750"

@@ -84,7 +84,7 @@ def test_every_host_gets_an_image_that_needs_a_login(lab: Lab, registry: str, pu
     (stack.project.folder / "shop.yml").write_text(yaml.safe_dump({"services": {"web": web}}))
     cluster["stacks"] = {"shop": "shop.yml"}
     refused = stack.up().expect(ok=False)
-    assert "service shop_web: 0 of 2 tasks run: No such image" in refused.output
+    assert f"cannot get the image {image} of service shop_web" in refused.output
 
     stack.fleet["registries"] = {registry: "shop"}
     stack.project.environment["METALSWARM_REGISTRY_SHOP"] = f"ops:{PASSWORD}"

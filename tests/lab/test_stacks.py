@@ -166,8 +166,14 @@ def test_a_new_secret_is_a_rolling_update_and_the_old_one_goes(stack: LabStack, 
 
 
 def test_a_missing_image_is_named_at_once_and_taken_back_in_one_update(stack: LabStack, shop: dict[str, Any]) -> None:
-    shop["services"]["web"]["image"] = "metalswarm/missing:1"
-    shop["services"]["new"] = {"image": "metalswarm/missing:2"}
+    shop["services"]["web"]["image"], before = "metalswarm/missing:1", tasks(stack)
+    write(stack, "shop.yml", shop)
+    assert "cannot get the image metalswarm/missing:1 of service shop_web" in stack.up().expect(ok=False).output
+    assert tasks(stack) == before
+    # With this label, no image is asked for its volumes, so Swarm finds the fault.
+    unasked = {"labels": {"metalswarm.disposable": "true"}}
+    shop["services"]["web"] |= unasked
+    shop["services"]["new"] = {"image": "metalswarm/missing:2", **unasked}
     shop["services"]["ends"] = {"image": IMAGE, "command": "/bin/busybox false"}
     write(stack, "shop.yml", shop)
     began = time.monotonic()

@@ -18,6 +18,8 @@ from tests.waiting import wait_for
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
 COVERS = ("metalswarm/volumes", "metalswarm/compose/services/volumes.py", "metalswarm/deployment/changed.py")
 
+SCRATCH = {"metalswarm.disposable": "/scratch"}
+
 
 @pytest.fixture(scope="module")
 def db() -> Iterator[Database]:
@@ -36,14 +38,13 @@ def test_services_that_share_a_volume_are_bound_and_other_data_gets_a_warning(db
     loose = {
         **IDLE,
         "volumes": ["cache:/cache", "share:/share", "/scratch"],
-        "deploy": {"placement": {"constraints": ["node.role == manager"]}},
+        "deploy": {"placement": {"constraints": ["node.role == manager"]}, "labels": SCRATCH},
     }
     volumes = {"cache": {"labels": {"metalswarm.disposable": "true"}}, "share": {"external": True}}
     db.write({"loose": loose}, volumes, name="other")
     warned = "\n".join(warnings(stack.up().expect(), "stays behind"))
     assert [line.strip() for line in warned.splitlines() if "of service" in line] == [
         "anonymous volume /declared of service manual",
-        "anonymous volume /scratch of service other_loose",
     ]
     assert db.host() == db.host("shop_reader") == "n2"
     assert [(one["name"], one["hosts"], one["state"]) for one in db.volumes()] == [(VOLUME, ["n2"], "bound")]
@@ -52,7 +53,7 @@ def test_services_that_share_a_volume_are_bound_and_other_data_gets_a_warning(db
 
 def test_a_stack_that_did_not_change_is_not_deployed_again(db: Database) -> None:
     before = db.stack.docker("/services/shop_migrate")["JobStatus"]
-    db.write({"loose": {**IDLE, "volumes": ["/scratch"]}}, name="other")
+    db.write({"loose": {**IDLE, "volumes": ["/scratch"], "deploy": {"labels": SCRATCH}}}, name="other")
     assert "runs again" not in db.stack.preview().expect().output
     outcome = db.stack.up().expect()
     assert db.stack.docker("/services/shop_migrate")["JobStatus"] == before

@@ -155,7 +155,7 @@ def test_a_new_name_is_announced_and_the_offered_edit_keeps_the_data(db: Databas
 
 
 @pytest.mark.job("names")
-def test_a_stack_that_changes_its_cluster_starts_empty_as_announced_and_finds_its_data_again(db: Database) -> None:
+def test_a_stack_that_changes_its_cluster_starts_empty_only_with_consent_and_finds_its_data_again(db: Database) -> None:
     stack, home, rows = db.stack, db.host(), db.rows()
     clusters, away = stack.fleet["clusters"], other(home)
     db.write({"db": {**DB, "deploy": {}}})
@@ -163,10 +163,13 @@ def test_a_stack_that_changes_its_cluster_starts_empty_as_announced_and_finds_it
     clusters["blue"]["stacks"], pool_of(db, away)["cluster"] = {}, "green"
     shown = stack.preview().expect().output
     assert re.search(f"green: service shop_db STARTS EMPTY.*The data of {VOLUME} in blue does not move", shown)
+    assert f"volume {VOLUME} on {home} does not move to cluster green" in stack.up().expect(ok=False).output
+    stack.fleet.setdefault("limits", {})["abandon"] = [f"{home}/{VOLUME}"]
     stack.up().expect()
     assert stack.ssh(away, f"head -n 1 {DATA}/rows").split() != rows[0]
     assert db.copies() == {(home, "current"), (away, "current")}
     clusters["blue"]["stacks"], clusters["green"]["stacks"] = clusters["green"]["stacks"], {}
+    stack.fleet["limits"]["abandon"] = [f"{away}/{VOLUME}"]
     stack.up().expect()
     assert (db.host(), db.rows()[: len(rows)]) == (home, rows)
 

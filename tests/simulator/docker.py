@@ -56,7 +56,7 @@ def _local(world: World, host: Host, method: str, path: str, params: dict[str, A
                     "Id": one.task,
                     "Names": [f"/{one.service}.{one.task}"],
                     "Labels": {"com.docker.swarm.service.name": one.service, "com.docker.swarm.task.id": one.task},
-                    "Mounts": [{"Name": name, "Destination": "/data", "RW": True} for name in one.mounts],
+                    "Mounts": _mounts(one),
                     "State": "running",
                     "Status": f"Up 1 second{_health(world, host, one)}",
                     "NetworkSettings": {"Networks": {"default": _endpoint(one)}},
@@ -74,7 +74,7 @@ def _local(world: World, host: Host, method: str, path: str, params: dict[str, A
             if id_ in host.containers:
                 world.stop(host, host.containers[id_])
         case "GET", "images", name, "json":
-            return _found({"Id": name} if name in host.images else None)
+            return _found({"Id": name, "Config": _config(world, name)} if name in host.images else None)
         case "GET", "volumes":
             return {"Volumes": [_volume(host, name) for name in host.volumes]}
         case "GET", "volumes", name:
@@ -107,6 +107,19 @@ def _local(world: World, host: Host, method: str, path: str, params: dict[str, A
         case _:
             return _managed(leading(host), method, path, params, body)
     return None
+
+
+def _mounts(container: Container) -> list[dict[str, Any]]:
+    """Docker does not notice that the directory of an anonymous volume belongs to another volume."""
+    given = container.template.get("ContainerSpec", {}).get("Mounts", ())
+    paths = {mount.get("Source"): mount["Target"] for mount in given} | container.anonymous
+    names = [*container.anonymous, *(name for name in container.mounts if name not in container.anonymous)]
+    listed = (name for name in names if name in paths or not container.anonymous)
+    return [{"Name": name, "Destination": paths.get(name, "/data"), "RW": True} for name in listed]
+
+
+def _config(world: World, image: str) -> dict[str, Any]:
+    return {"Volumes": {path: {} for path in world.declared.get(image, ())} or None}
 
 
 def _health(world: World, host: Host, container: Container) -> str:
@@ -283,8 +296,8 @@ def _mode(deploy: dict[str, Any]) -> dict[str, Any]:
 
 
 def _mount(stack: str, document: dict[str, Any], given: dict[str, Any]) -> dict[str, Any]:
-    mount = {"Type": given["type"], "Source": given["source"], "Target": given["target"]}
-    if given["type"] == "volume":
+    mount = {"Type": given["type"], "Source": given.get("source", ""), "Target": given["target"]}
+    if given["type"] == "volume" and mount["Source"]:
         entry = document["volumes"][given["source"]] or {}
         mount["Source"] = entry.get("name") or f"{stack}_{given['source']}"
         mount["VolumeOptions"] = {"Labels": {**entry.get("labels", {}), NAMESPACE: stack}}

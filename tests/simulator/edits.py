@@ -67,6 +67,10 @@ class EditSteps:
     def image(self, stack: str) -> None:
         self._db(stack)["image"] = f"db:{int(self._db(stack)['image'][3:]) + 1}"
 
+    def unasked(self, stack: str) -> None:
+        """Let a release go on without the image, which is otherwise asked for its volumes."""
+        self._db(stack)["deploy"].setdefault("labels", {})["metalswarm.disposable"] = "true"
+
     def start_first(self, stack: str) -> None:
         self._db(stack)["deploy"]["update_config"] = {"order": "start-first"}
 

@@ -13,6 +13,7 @@ if TYPE_CHECKING:
 
 DATA = "_data"
 MIB = 2**20
+ANONYMOUS_LENGTH = 64
 
 
 @dataclass(eq=False)
@@ -42,6 +43,7 @@ class Container:
     :ivar stops_at: when it ends after its SIGTERM. It writes until then.
     :ivar healthy_at: when its health check first passes; None if it has none.
     :ivar is_listed: Swarm's DNS has it.
+    :ivar anonymous: the path of each of its anonymous volumes, by ID. The clients' rows in those are not owed.
     """
 
     task: str
@@ -53,6 +55,7 @@ class Container:
     stops_at: float | None = None
     healthy_at: float | None = None
     is_listed: bool = False
+    anonymous: dict[str, str] = field(default_factory=dict)
 
     def is_healthy(self, host: Host, now: float) -> bool:
         return self.healthy_at is None or (self.healthy_at <= now and STALLED not in host.faults)

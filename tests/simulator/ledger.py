@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from metalswarm.actions import Action, Verb
 from metalswarm.cluster.rollout_state.disrupt import DRAINED_NOTE
+from metalswarm.compose.services.image_volumes import named_in
 from metalswarm.compose.services.volumes import VOLUME_LABEL
 from metalswarm.deployment.objects import mounts_of
 from metalswarm.volumes.decisions.snapshots import restored_from
@@ -26,6 +27,7 @@ if TYPE_CHECKING:
 # Words of a preview line about a volume whose data stays on a host that goes, and about one that starts without data.
 _LEFT = re.compile(r"does not move|DOES NOT MOVE")
 _EMPTY = re.compile(r"\bstarts? empty|STARTS? EMPTY")
+_DECLARED = re.compile("if an image declares a volume")
 _RENAMED = re.compile("To keep the data of")
 
 
@@ -143,7 +145,7 @@ class Ledger:
         for volume, directory in container.mounts.items():
             self._row <<= 1
             directory.rows, directory.written = directory.rows | self._row, self._world.clock.now
-            if container.single:
+            if container.single and volume not in container.anonymous:
                 self.owed[volume] |= self._row
 
     def stored(self, volume: str) -> int:
@@ -152,6 +154,14 @@ class Ledger:
         for host in self._world.hosts.values():
             rows |= host.rows(volume)
         return rows
+
+    def note_naming(self, host: Host, anonymous: str, volume: str) -> None:
+        """An anonymous volume has got a name. Its container writes on in the same directory, and its rows are owed."""
+        self.owed[volume] = host.volumes[volume][DATA].rows
+        for container in host.containers.values():
+            if anonymous in container.mounts:
+                container.mounts[volume] = container.mounts.pop(anonymous)
+                self.owed[volume] *= container.single
 
     def give_up(self, volume: str, rows: int) -> None:
         self.owed[volume] &= ~rows
@@ -340,7 +350,9 @@ class Ledger:
         for service in sorted(command.serving - running - self.unknown):
             entry = world.swarm.service(service)
             ends = [Action(verb, "blue", service) for verb in (Verb.OUTAGE, Verb.REMOVE_SERVICE)]
-            if not any(one.covers(end) for one in command.actions for end in ends) and _is_promised(entry):
+            is_named = any(one.covers(end) for one in command.actions for end in ends)
+            is_named |= bool(entry and named_in(mounts_of(entry)) and command.says(_DECLARED, service))
+            if not is_named and _is_promised(entry):
                 self.report("an outage that the preview did not name", service)
         command.serving = running
         if command.has_quorum and not world.swarm.leader:

@@ -33,6 +33,7 @@ _STEPS = {
     r"service `pg` in data.yml|data_pg": ["minimum 0", "pg-version", "up"],
     r"^correct `placement` of shop": ["place a any", "up"],
     r"^correct `placement` of blog": ["place b any", "up"],
+    r"^to keep the data, ": ["follow 1"],
     r"^add a Docker stack": ["add-stack a", "up"],
     r"^bring these hosts back": ["unhold", "up refresh"],
     r"^remove (n\d+) from its pool, run `pulumi up`, and add": [r"remove \1", "up"],

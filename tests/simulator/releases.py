@@ -26,7 +26,7 @@ def go_back(simulation: Simulation, version: str) -> None:
     }
     swarm.spec = {**swarm.spec, "Labels": labels if version == "0.3" else {}}
     if stacks := state.get("DockerStacks blue"):
-        outputs = {key: value for key, value in stacks.outputs.items() if key != "marked"}
+        outputs = {key: value for key, value in stacks.outputs.items() if key not in ("marked", "image_volumes")}
         state["DockerStacks blue"] = replace(stacks, outputs=outputs)
     if version == "0.3":
         return

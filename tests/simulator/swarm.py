@@ -6,6 +6,7 @@ Specs and the entries that the API returns are never changed in place.
 from __future__ import annotations
 
 import copy
+import hashlib
 import re
 import time
 from dataclasses import dataclass
@@ -486,7 +487,7 @@ class Swarm:
         if host.broken:
             return host.broken
         for mount in task.template["ContainerSpec"]["Mounts"]:
-            if mount["Type"] == "volume":
+            if mount["Type"] == "volume" and mount.get("Source"):
                 name = mount["Source"]
                 if name not in host.volumes:
                     host.volumes[name], host.volume_labels[name] = {DATA: Directory()}, mount["VolumeOptions"]["Labels"]
@@ -495,10 +496,24 @@ class Swarm:
                 if not mount.get("ReadOnly"):
                     mounts[name] = host.volumes[name][DATA]
         container = Container(task.id, spec["Name"], task.template, mounts, replicas_of(spec) == 1, task.slot)
+        self._add_anonymous(container, host)
         if spec["Name"] == SERVICE:
             container.healthy_at = self.world.clock.alarm(CATCH_UP_SECONDS if host.rows(VOLUME) else CLONE_SECONDS)
         self.world.start(host, container)
         return ""
+
+    def _add_anonymous(self, container: Container, host: Host) -> None:
+        """Only a mount at the same path takes the place of an image's volume."""
+        given = container.template["ContainerSpec"]["Mounts"]
+        covered = {mount["Target"].rstrip("/") for mount in given if mount["Type"] != "volume" or mount.get("Source")}
+        paths = {
+            *self.world.declared.get(image_in(container.template), ()),
+            *(one["Target"].rstrip("/") for one in given),
+        }
+        for path in sorted(paths - covered):
+            id_ = hashlib.sha256(f"{container.task}{path}".encode()).hexdigest()
+            container.anonymous[id_], container.mounts[id_] = path, Directory()
+            host.volumes[id_] = {DATA: container.mounts[id_]}
 
 
 def _update_state(entry: dict[str, Any]) -> str:

@@ -105,7 +105,7 @@ def test_a_service_that_no_longer_fits_its_host_finds_its_image_on_the_next(edit
 
 
 def test_a_service_that_lacks_its_image_already_does_not_hold_up_a_rollout() -> None:
-    trace = last_update("replicas a 0; up; registry-fails; image a; replicas a 1; up; patch web; up")
+    trace = last_update("unasked a; replicas a 0; up; registry-fails; image a; replicas a 1; up; patch web; up")
     assert all(f"{host}: upgrade packages" in trace for host in ("n2", "n3", "n4"))
     assert "pull db:" not in trace
 
@@ -247,6 +247,6 @@ def test_a_service_that_is_about_to_start_finds_its_image_after_a_move() -> None
 
 
 def test_the_volume_of_a_service_that_is_down_moves_without_its_image() -> None:
-    trace = last_update("replicas a 0; up; registry-fails; image a; replicas a 1; up; avoid a; up")
+    trace = last_update("unasked a; replicas a 0; up; registry-fails; image a; replicas a 1; up; avoid a; up")
     assert "cannot get the image db:2 of service shop_db; its volumes move, because it is down already" in trace
     assert "volume shop_data of service shop_db moved here from n2" in trace

@@ -271,4 +271,4 @@ def test_a_global_service_is_judged_only_when_its_first_host_has_joined(start: S
         user.succeeds("add; up")
         assert user.db("logs_agent")[0].name == "n5"
     else:
-        assert "service logs_agent: 0 of 1 tasks run: No such image" in user.fails("registry-fails; add; up")
+        assert "cannot get the image agent:1 of service logs_agent" in user.fails("registry-fails; add; up")

@@ -46,7 +46,10 @@ HISTORIES = {
     "a deleted volume": ("replicas a 0; up; delete-volume a; status; replicas a 1; up", "limits.abandon: [n"),
     "a swarm from before a move": ("avoid a; up; restore; follow", "status: good"),
     "pruning in a swarm from before a move": ("avoid a; up; restore; prune; follow", "no copy is proved"),
-    "a swarm from before a rename": ("rename-stack a; up; restore; up refresh", "is left from an earlier update"),
+    "a swarm from before a rename": (
+        "abandon @a a; rename-stack a; up; forget; restore; up refresh",
+        "is left from an earlier update",
+    ),
     "a rename after a lost state": ("lose-state; rename-stack a; up", "or be removed"),
     "a rename after a deployment by hand": ("by-hand a; keep-names a; rename-stack a; up", "removing service shop_db"),
     "an interrupted move from a drained host": ("availability @a drain; up interrupt=12; up", "may move from"),
@@ -113,10 +116,13 @@ HISTORIES = {
         "error: volume shop_data has data on n2 and is no longer bound",
     ),
     "a host leaves with a volume that a restored swarm never had": (
-        "rename-stack a; up; restore; remove @a; up; revert; up refresh; remove @a; up",
+        "abandon @a a; rename-stack a; up; forget; restore; remove @a; up; revert; up refresh; remove @a; up",
         "shopx_data of service shopx_db moved here",
     ),
-    "that host is lost": ("rename-stack a; up; restore; lose @a; up; up refresh", "limits.abandon: [n3/shopx_data]"),
+    "that host is lost": (
+        "abandon @a a; rename-stack a; up; forget; restore; lose @a; up; up refresh",
+        "limits.abandon: [n3/shopx_data]",
+    ),
     "consent for an earlier loss meets a swarm from before it": (
         "lose @a; up; follow 2; avoid a; restore; die @a; up",
         "may be on n3, which does not answer",
@@ -130,14 +136,14 @@ HISTORIES = {
         "volume shop_data has its data on n2, which an installation would erase",
     ),
     "only the state knows a service whose host is lost": (
-        "rename-stack a; up; restore by-hand; workstation; lose @a; up refresh",
+        "abandon @a a; rename-stack a; up; forget; restore by-hand; workstation; lose @a; up refresh",
         "n3 is declared lost: undo that",
     ),
     "mount options for a volume that was bound": (
         "replicas a 2; up; nfs a; replicas a 1; up",
         "would ignore them on n2",
     ),
-    "an NFS volume replaces a bound one": ("nfs a; rename-volume a; up", "The data of shop_data is not copied"),
+    "an NFS volume replaces a bound one": ("nfs a; rename-volume a; up", "service shop_db would start empty"),
     "the advice of status after a departure whose move has failed": (
         "remove @a; up fill=3:others; repair; status; follow",
         "status: run `pulumi up`, which takes care of the volumes on n2",

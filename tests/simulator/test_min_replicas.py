@@ -330,7 +330,9 @@ def test_two_hosts_that_are_needed_do_not_wait_for_each_others_return(start, see
 
 
 def test_a_label_of_the_same_update_protects_the_copies(user):
-    errors = user.is_refused("minimum 0; up; stall n2; stall n4; minimum 2; reinstall n3; up")
+    user.play("minimum 0; up; stall n2; stall n4")
+    user.world.clock.random.seed(3)  # n3 begins before the deployment
+    errors = user.is_refused("minimum 2; reinstall n3; up")
     assert "one of its last copies on n3" in errors
 
 
@@ -374,7 +376,9 @@ def test_a_replica_that_moves_beside_a_bound_service_has_time_to_copy_its_data(s
 
 
 def test_without_the_label_a_slow_replica_needs_a_longer_deadline(user):
-    user.fails("minimum 0; reinstall n4; up")
+    user.succeeds("minimum 0; up")
+    user.simulation.fleet["limits"]["abandon"] = [f"n4/{VOLUME}"]
+    user.fails("reinstall n4; up")
     (error,) = user.outcome.errors
     assert error.seen == f"{SERVICE}: not running yet"
     assert "only needs more time to start, raise `deadlines.swarm`" in error.next_step

@@ -119,3 +119,32 @@ def test_a_volume_that_became_disposable_does_not_keep_its_host(start):
     user.succeeds("place a n2; disposable a; up; remove-stack a; up")
     user.world.ledger.owed.clear()  # the label is the consent
     user.succeeds("remove n2; up")
+
+
+@pytest.mark.parametrize("mount", [{"type": "volume", "source": "data"}, {"type": "bind", "source": "/srv/shop"}])
+def test_a_second_replica_neither_shares_nor_splits_the_files_unasked(start, mount):
+    user = start("small")
+    before, service = user.db(), user.simulation.stacks["shop"]["services"]["db"]
+    service["volumes"], service["deploy"]["replicas"] = [{**mount, "target": "/data"}], 2
+    assert "the replicas would write the same files, or split them" in user.fails("up")
+    assert user.db() == before
+
+
+def test_the_volume_that_a_replica_has_on_its_host_is_erased_only_with_consent(start):
+    user = start("small")
+    user.succeeds("replicas a 2; up")
+    host, _ = user.world.containers("shop_db")[0]
+    assert f"`limits.abandon: [{host.name}/{VOLUME}]`" in user.is_refused(f"reinstall {host.name}; up")
+    assert host.system == 1
+    user.succeeds(f"abandon {host.name} a; up")
+    assert host.system == 2
+
+
+def test_a_renamed_pinned_service_needs_the_host_of_its_directory(start):
+    user = start("small")
+    host = pin_wiki(user)
+    wiki = user.simulation.stacks["wiki"] = user.simulation.stacks.pop("docs")
+    assert f"add the constraint `node.hostname == {host}` to service wiki of stack wiki" in user.is_refused("up")
+    wiki["services"]["wiki"]["deploy"]["placement"]["constraints"] = [f"node.hostname == {host}"]
+    user.succeeds("up")
+    assert user.db("wiki_wiki")[0].name == host

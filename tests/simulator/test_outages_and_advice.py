@@ -76,7 +76,7 @@ HISTORIES = {
         "it restores the service shop_db",
     ),
     "a bound service gets replicas on hosts that cannot get its image": (
-        "start small 1; registry-fails; fail saves @a; avoid a; replicas a 2; up",
+        "start small 1; registry-fails; fail saves @a; fail saves n1; avoid a; replicas a 2; up",
         "nothing was deployed",
     ),
     "a second replica after a killed removal": (

@@ -90,6 +90,7 @@ def test_the_host_of_the_last_working_task_is_not_drained(user: User) -> None:
 def test_a_release_that_a_registry_has_failed_needs_no_edit(start: Start) -> None:
     user = start("small")
     front = user.simulation.stacks["shop"]["services"]["front"] = {"image": "web:1", "deploy": {"replicas": 2}}
+    front["deploy"]["labels"] = {"metalswarm.disposable": "true"}  # else its image is fetched before the release
     user.succeeds("plain-updates; up")
     front["image"] = "web:2"
     assert RETRY not in user.fails("registry-fails; up")

@@ -30,12 +30,13 @@ HISTORIES = {
         "is not reinstalled, because it is still a manager of blue",
     ),
     "a restored swarm mounts a former volume on another host": (
-        "start small 7504; release 0.2; rename-volume a; avoid a; up refresh; restore; stateless @a",
+        "start small 7504; release 0.2; abandon @a a; rename-volume a; avoid a; up refresh; forget; restore; "
+        "stateless @a",
         "gives the services the volumes of their Compose files",
     ),
     "a renamed volume is announced again after a failed first deployment": (
         "start small 3322; backups n1 n2; up; timers; die n2; heal n2; up off=9:@a; lose-state; timers; "
-        "rename-volume a; repair; replicas b 1; up refresh interrupt=1; up",
+        "abandon n3 a; rename-volume a; repair; replicas b 1; up refresh interrupt=1; up",
         "its last release did not finish",
     ),
     "a refresh sets a copy aside although the host of the chosen one is declared lost": (

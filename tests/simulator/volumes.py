@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from tests.simulator.hosts import DATA, Directory, Host
+from tests.simulator.hosts import ANONYMOUS_LENGTH, DATA, Directory, Host
 from tests.simulator.swarm import EPOCH
 
 if TYPE_CHECKING:
@@ -56,6 +56,9 @@ def _change_leftovers(ssh: Ssh, verb: str, args: tuple[str, ...], stdin: str | N
 def _stock(host: Host) -> str:
     lines = ["swarm yes"] if host.swarm else []
     for volume, found in sorted(host.volumes.items()):
+        if len(volume) == ANONYMOUS_LENGTH:
+            lines += [] if DATA in found else [f"taken {volume}"]
+            continue
         lines += [f"remote {volume}"] if host.volume_options.get(volume) else []
         lines += [] if DATA in found else [f"closed {volume}"]
         lines += [
@@ -91,6 +94,12 @@ def _change(ssh: Ssh, verb: str, volume: str, args: tuple[str, ...], stdin: str 
         case "set aside", name, kind:
             if (directory := found.pop(name)).rows:
                 found[world.new_id(kind)] = directory
+        case "take", anonymous:
+            if DATA in host.volumes.get(anonymous, {}):
+                if DATA in found and found[DATA].rows:
+                    raise ssh.failed("mv: cannot move to '_data': Directory not empty")
+                found[DATA] = host.volumes[anonymous].pop(DATA)
+                world.ledger.note_naming(host, anonymous, volume)
         case "split", name, new_volume:
             host.volumes[new_volume] = {DATA: found.pop(name)}
         case "delete", name:

@@ -213,7 +213,9 @@ def _upgrade_packages(ctx: Context, ssh: Ssh, label: str) -> str:
 
 def _pull_image(api: DockerApi, name: str, login: Any, *, deadline: Any) -> None:
     name = name.removeprefix("docker.io/library/")
-    with api._ssh.change(f"pull {name}", engine=True):
+    api._ssh.check(engine=True)
+    # Before the first service, a pull can disturb nothing. So it is no boundary, and no reason to reorder threads.
+    with api._ssh.change(f"pull {name}", engine=True) if now.world.swarm.services else nullcontext():
         if not now.world.registry:
             raise EngineRefused("no pull", status=500, host=api.host, tried="pull", seen="toomanyrequests: pull limit")
         api._ssh.host.images.add(name)

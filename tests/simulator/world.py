@@ -19,6 +19,7 @@ class World:
 
     :ivar consul: True for a server, by member.
     :ivar registry: it serves images. Otherwise it answers 429.
+    :ivar declared: the paths of the volumes that an image declares, by its name.
     :ivar boundaries: their number in this command. There is one before and one after each change of the world.
     :ivar faults: what happens at a boundary, by its number.
     :ivar on_change: called with the description of each change, before it is made.
@@ -31,6 +32,7 @@ class World:
         self.consul: dict[str, bool] = {}
         self.keys: dict[str, tuple[bytes, int]] = {}
         self.registry = True
+        self.declared: dict[str, list[str]] = {}
         self.ledger = Ledger(self)
         self.trace: list[str] = []
         self.boundaries = 0
@@ -129,6 +131,8 @@ class World:
         self.log(f"{host.name}: {container.service} has stopped")
         self.ledger.write(host, container)
         del host.containers[container.task]
+        for id_ in container.anonymous:  # Swarm does this a few tasks later
+            host.volumes.pop(id_, None)
         self.clock.stir()
 
     def power_off(self, host: Host) -> None:

@@ -11,7 +11,7 @@ from metalswarm.compose.checked import CheckedCluster, CheckedService, CheckedSt
 from metalswarm.compose.checking.conversion_checks import check_conversion
 from metalswarm.compose.checking.database_checks import check_shared_data
 from metalswarm.compose.checking.definition_checks import check_files, check_objects, check_service
-from metalswarm.compose.checking.following_checks import check_followers, warn_of_scattered
+from metalswarm.compose.checking.following_checks import check_followers
 from metalswarm.compose.checking.label_checks import check_labels
 from metalswarm.compose.checking.log_checks import check_log_options
 from metalswarm.compose.checking.overlay_size import check_overlay_sizes
@@ -75,7 +75,6 @@ def check_stacks(
     _check_makers(stacks)
     if not problems.lines:  # it needs valid values
         check_followers(stacks, services)
-        notes += (warning for stack in stacks for warning in warn_of_scattered(stack))
     _check_subnets(stacks, hosts, overlays(spec.swarm, {})["ingress"])
     _check_addresses(stacks, services)
     for feature in feature_modules("checks").values():

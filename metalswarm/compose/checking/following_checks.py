@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 
 from metalswarm.compose.checked import CheckedService, CheckedStack
-from metalswarm.compose.services.volumes import SEVERAL_REPLICAS, STAYS_WITH, Consumer, consumers_in
+from metalswarm.compose.services.replicas import check_replicas
+from metalswarm.compose.services.volumes import STAYS_WITH, Consumer, consumers_in
 
 _LABEL = ("deploy", "labels", STAYS_WITH)
 _OPT_OUT = f'`{STAYS_WITH}: ""` in `deploy.labels` of a service that may run anywhere'
@@ -20,6 +21,7 @@ def check_followers(stacks: Sequence[CheckedStack], services: Sequence[CheckedSe
     bound = {volume for consumer in consumers if consumer.is_bindable for volume in consumer.written}
     for service, consumer in pairs:
         if not consumer.follows:
+            check_replicas(service, consumer)
             continue
         if consumer.obstacle:
             service.refuse(_LABEL, f"has no effect on a {consumer.obstacle}", "no such label, or mode: replicated")
@@ -30,16 +32,6 @@ def check_followers(stacks: Sequence[CheckedStack], services: Sequence[CheckedSe
             _check_replicas(service, consumer)
     for volume in sorted(bound & {consumer.follows for consumer in consumers}):
         _check_common_host([service for service, user in pairs if volume in user.volumes and not user.obstacle])
-
-
-def warn_of_scattered(stack: CheckedStack) -> Iterator[str]:
-    """Warn of a shared volume with several replicas. Its label may suggest that the hosts share it."""
-    for consumer in consumers_in(stack.name, stack.normal):
-        if consumer.obstacle == SEVERAL_REPLICAS and consumer.shared:
-            yield (
-                f"{stack.name}: warning: the replicas of {consumer.name} have different files in {consumer.shared[0]} "
-                f"on each host. To keep them together, add `{STAYS_WITH}: {consumer.shared[0]}` to `deploy.labels`"
-            )
 
 
 def _check_replicas(service: CheckedService, consumer: Consumer) -> None:

@@ -7,6 +7,7 @@ from difflib import get_close_matches
 
 from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
 from metalswarm.compose.checked import CheckedStack
+from metalswarm.compose.services.image_volumes import FROM_IMAGE
 from metalswarm.compose.services.min_replicas import MIN_REPLICAS
 from metalswarm.compose.services.routes import CERTIFICATES, DOMAIN
 from metalswarm.compose.services.volumes import DISPOSABLE, PINNED, SHARED, STAYS_WITH
@@ -16,6 +17,7 @@ from metalswarm.compose.syntax.names import BUILT_LABEL
 _KNOWN = {
     "services": (
         CERTIFICATES,
+        DISPOSABLE,
         DOMAIN,
         MIN_REPLICAS,
         PINNED,
@@ -27,7 +29,7 @@ _KNOWN = {
     "volumes": (DISPOSABLE, SHARED),
 }
 # Metalswarm sets these, so a file that was exported from a swarm has them.
-_GENERATED = (BUILT_LABEL, "metalswarm.definition", "metalswarm.stack", "metalswarm.version")
+_GENERATED = (BUILT_LABEL, FROM_IMAGE, "metalswarm.definition", "metalswarm.stack", "metalswarm.version")
 
 
 def check_labels(stack: CheckedStack) -> None:

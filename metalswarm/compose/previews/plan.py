@@ -16,7 +16,14 @@ from metalswarm.compose.previews.notes import SILENTLY
 from metalswarm.compose.previews.volume_drivers import DRIVERS, driver_of
 from metalswarm.compose.services.min_replicas import minimums_in
 from metalswarm.compose.services.stages import Dependencies
-from metalswarm.compose.services.volumes import SHARED, STAYS_WITH, consumers_in, mounts_in, without_shared_label
+from metalswarm.compose.services.volumes import (
+    DISPOSABLE,
+    SHARED,
+    STAYS_WITH,
+    consumers_in,
+    mounts_in,
+    without_shared_label,
+)
 from metalswarm.compose.source import Source
 from metalswarm.compose.syntax.document import entries, read_document
 from metalswarm.compose.syntax.objects import networks_in, object_name, used_networks
@@ -156,6 +163,7 @@ class _Plan:
             "networks": sorted(networks),
             "deploy.placement.constraints": placement.get("constraints") or [],
             STAYS_WITH: labels.get(STAYS_WITH),
+            DISPOSABLE: labels.get(DISPOSABLE),
             # Docker keeps the labels of a volume in each task's mount, so a new label replaces the tasks.
             SHARED: [mount.source for mount in mounts_in(self._stack, self._normal, service) if SHARED in mount.labels],
             SCHEDULE_LABEL: labels.get(SCHEDULE_LABEL),

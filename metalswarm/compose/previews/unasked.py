@@ -105,8 +105,6 @@ def _is_new(implied: Implied, service: str, was: _Plan) -> bool:
     data = _data(was, service)
     if implied.kind == "route":
         return NETWORK not in old.get("networks", ())
-    if implied.kind == "volume":
-        return bool(data.get("other_data")) and implied.volume not in data.get("written", ())
     return old.get(STAYS_WITH) != implied.volume and bool(data.get("written") or data.get("other_data"))
 
 
@@ -117,13 +115,6 @@ def _describe(stack: str, implied: Implied) -> str:
             f"{service} would become public, because the proxy of `https` now gets the Traefik labels of its "
             "containers\n  next: to publish it, move these labels to `deploy.labels`, with one for the container's "
             "port. To keep it private, remove `traefik.enable`"
-        )
-    if implied.kind == "volume":
-        name = implied.volume.removeprefix(f"{stack}_")
-        return (
-            f"{service} would start with an empty volume {implied.volume} instead of its anonymous volume "
-            f"{implied.target}\n  next: copy the data out with `docker cp` if you need it. Then mount "
-            f"`{name}:{implied.target}`, and add `{name}:` to the top-level `volumes`"
         )
     return (
         f"{service} would move to the host of {implied.volume}, and leave its data on other hosts behind\n"

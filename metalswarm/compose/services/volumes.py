@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import posixpath
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
@@ -25,10 +26,12 @@ __all__ = [
     "VOLUME_LABEL",
     "Consumer",
     "Mount",
+    "absolute",
     "bound_volumes",
     "consumers_in",
     "custom_volumes",
     "exclusive_mounts",
+    "is_disposable",
     "is_pin",
     "is_system_path",
     "local_device",
@@ -43,7 +46,10 @@ VOLUME_LABEL, HERE = "metalswarm.volume.", "here"
 BY_HAND = "deployed by hand"
 """Obstacle of a service that is bound only when its host is drained or leaves."""
 DISPOSABLE = "metalswarm.disposable"
-"""Label of a volume. With the value `true`, its services are not bound to it."""
+"""Label of a volume. With the value `true`, its services are not bound to it.
+
+Also a label of a service, with the paths whose anonymous volumes get no name, or `true` for all.
+"""
 SHARED = "metalswarm.shared"
 """Label of a volume. With the value `true`, two versions of a service may write it at once."""
 PINNED = "metalswarm.pinned"
@@ -73,6 +79,17 @@ def pin_of(service: str) -> str:
 
 def is_pin(volume: str) -> bool:
     return volume.endswith(_PIN)
+
+
+def absolute(path: str) -> str:
+    """Return a path in a container as Docker compares it."""
+    return posixpath.normpath(f"/{path.strip().lstrip('/')}")
+
+
+def is_disposable(labels: Mapping[str, str], path: str) -> bool:
+    """Return True if the labels of a service say that each task may start with an empty volume at this path."""
+    value = str(labels.get(DISPOSABLE) or "")
+    return value == "true" or absolute(path) in (absolute(listed) for listed in value.split(",") if listed.strip())
 
 
 def bound_volumes(constraints: Iterable[str]) -> set[str]:
@@ -105,6 +122,10 @@ class Mount:
     def is_plain_volume(self) -> bool:
         """True for a volume with a fixed name and without mount options."""
         return self.kind == "volume" and bool(self.source) and not self.options and "{{" not in self.source
+
+    @property
+    def is_anonymous(self) -> bool:
+        return self.kind == "volume" and not self.source
 
     @property
     def is_shared(self) -> bool:
@@ -169,6 +190,8 @@ class Consumer:
             named.append(Mount("volume", follows, "", read_only=True))
         for mount in mounts:
             if mount.kind not in ("bind", "volume") or mount.driver != "local":
+                continue
+            if mount.is_anonymous and is_disposable(labels, mount.target):
                 continue
             if mount.labels.get(DISPOSABLE) == "true":
                 disposable.append(mount.source)

@@ -7,7 +7,8 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from metalswarm.compose.meaning import Implied
+from metalswarm.compose.services.min_replicas import MIN_REPLICAS
+from metalswarm.compose.services.volumes import is_disposable
 from metalswarm.compose.translating.translated import LARGEST_CONFIG, TOO_LARGE, Local, LocalFile, Service
 
 __all__ = ["files", "is_local", "name_anonymous_volumes", "shm_size", "tmpfs", "volumes"]
@@ -68,13 +69,10 @@ def name_anonymous_volumes(service: Service) -> None:
     for mount in service.keys.get("volumes", ()):
         if mount["type"] != "volume" or "source" in mount or mount.get("read_only"):
             continue
-        loss = f"each new task of {service.name} starts with an empty {mount['target']}"
-        if service.replicas > 1 or service.is_global:
-            service.note(f"{loss}. If it holds data, give that volume a name")
-        else:
+        # Other replicas are refused later.
+        has_own_host = service.replicas < 2 or MIN_REPLICAS in service.labels
+        if has_own_host and not is_disposable(service.labels, mount["target"]):
             mount["source"] = service.new_volume(mount["target"])
-            volume = f"{service.stack.stack}_{mount['source']}"
-            service.stack.implied.append(Implied(service.name, "volume", volume, mount["target"]))
 
 
 def _local(service: Service, mount: Mapping[str, Any], local: Local) -> None:

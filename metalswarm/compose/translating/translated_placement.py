@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from itertools import permutations
 
 from metalswarm.compose.meaning import Implied
+from metalswarm.compose.services.replicas import has_undecided_data
 from metalswarm.compose.services.volumes import ONE_HOST, PINNED, STAYS_WITH
 from metalswarm.compose.syntax.constraints import read_constraint
 from metalswarm.compose.translating.sharing import find_sharing, watches_containers
@@ -24,6 +25,8 @@ def place_services(result: Translated, services: Sequence[Service], *, one_host:
         if not service.consumer.obstacle:
             _pin(service)
     undecided = [service for service in services if not service.is_global and STAYS_WITH not in service.labels]
+    # One host would make these replicas write the same files. They are refused later.
+    undecided = [service for service in undecided if not has_undecided_data(service.consumer, service.labels)]
     if one_host:
         if not _are_together(undecided):
             _keep_together(undecided)
@@ -65,9 +68,12 @@ def _describe(members: Sequence[Service]) -> str:
 def _pin(service: Service) -> None:
     """Keep a service with data in a path of its host on that host, unless the file says otherwise."""
     paths = [what for what in service.consumer.other_data if not what.startswith("anonymous")]
-    if not paths or PINNED in service.labels or _named_host(service):
+    if not paths or PINNED in service.labels:
         return
+    # Also with a constraint for one host: only a pin keeps an installation from erasing the data, and has a backup.
     service.at("deploy", "labels")[PINNED] = "true"
+    if _named_host(service):
+        return
     service.note(
         f"{service.name} stays on its first host, which must have the directory of its {' and '.join(paths)}. "
         f'If all hosts share it, add `{PINNED}: "false"` to its `deploy.labels`'

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import posixpath
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass
 
 from metalswarm.compose.services.volumes import PINNED, Consumer, Mount, is_pin, pin_of
 from metalswarm.compose.syntax.names import PORTAINER
@@ -78,17 +78,6 @@ def describe_new_pins(
                 f"the directories of pinned service {service.name} are backed up, unless `exclude` lists them. "
                 "A copy of them takes space on Docker's disk"
             )
-
-
-def describe_image_volumes(
-    services: Collection[Consumer], anonymous: Mapping[str, Collection[str]], exclude: Collection[str]
-) -> Iterator[str]:
-    """Name the anonymous volumes that the last update has seen, except those that a Compose file declares."""
-    for service in services:
-        for target in anonymous.get(service.name, ()):
-            gap = _describe_gap(service, Mount("volume", "", target), ())
-            if gap.what not in service.other_data and gap.exclude not in exclude:
-                yield replace(gap, reason="its image declares it, and only a named volume at that path gets one").note
 
 
 def _describe_gap(service: Consumer, mount: Mount, saved: Sequence[Mount]) -> Gap:

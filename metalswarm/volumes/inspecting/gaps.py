@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from metalswarm.compose.services.volumes import Consumer, Mount
+from metalswarm.compose.services.volumes import Consumer, Mount, is_disposable
 from metalswarm.context import Context
 from metalswarm.volumes.decisions.coverage import Gap, find_gaps, with_anonymous
 from metalswarm.volumes.decisions.mounts import with_devices
@@ -44,6 +44,8 @@ def _mounts(seen: Seen, known: Known, service: Consumer) -> list[Mount]:
     elsewhere = {*known.remote} - {*known.devices}
     declared = with_devices(seen.mounts_of(service.name), known.devices)
     mounts = [replace(mount, driver="other") if mount.source in elsewhere else mount for mount in declared]
+    labels = seen.labels_of(service.name)
+    mounts = [mount for mount in mounts if not (mount.is_anonymous and is_disposable(labels, mount.target))]
     return with_anonymous(mounts, known.anonymous.get(service.name, ()))
 
 

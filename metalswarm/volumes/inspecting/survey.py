@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 
-from metalswarm.compose.services.volumes import Consumer
+from metalswarm.compose.services.volumes import Consumer, is_disposable
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError
 from metalswarm.host.connection import connect_quietly
@@ -17,7 +17,7 @@ from metalswarm.volumes.records.known import Known, digest_members
 from metalswarm.volumes.records.observe import Seen
 from metalswarm.volumes.stock.census import take_census
 from metalswarm.volumes.stock.census_spec import Kind
-from metalswarm.volumes.stock.copies import anonymous_volumes, off_limits
+from metalswarm.volumes.stock.copies import list_anonymous, off_limits
 
 __all__ = ["survey"]
 
@@ -144,14 +144,25 @@ def _homes(ctx: Context, cluster: str, seen: Seen, last: Known, *, ask_hosts: bo
 
 def _anonymous(ctx: Context, seen: Seen, last: Mapping[str, tuple[str, ...]]) -> dict[str, tuple[str, ...]]:
     """Ask one host of each service."""
-    found: dict[str, tuple[str, ...]] = {}
+    found: dict[str, set[str]] = {}
     asked = set()
     for service in seen.entries:
         for host in seen.running_on(service):
             if service not in found and host not in asked and not off_limits(ctx, host):
                 asked.add(host)
                 try:
-                    found |= anonymous_volumes(connect_quietly(ctx, host))
+                    listed = list_anonymous(connect_quietly(ctx, host))
+                    for name in (name for name in seen.entries if host in seen.running_on(name)):
+                        found[name] = {volume.path for volume in listed if volume.service == name}
                 except (ClusterError, HostError) as error:
                     ctx.run.progress(f"{host}: cannot list its anonymous volumes ({error.brief})")
-    return {service: paths for service, paths in {**last, **found}.items() if paths and service in seen.entries}
+    paths = {service: _with_data(seen, service, found.get(service, last.get(service, ()))) for service in seen.entries}
+    return {service: own for service, own in paths.items() if own}
+
+
+def _with_data(seen: Seen, service: str, paths: Collection[str]) -> tuple[str, ...]:
+    """Leave out the disposable paths, and those that only an old container has as anonymous volumes."""
+    named = {mount.target for mount in seen.mounts_of(service) if mount.source} if paths else ()
+    return tuple(
+        sorted(path for path in paths if path not in named and not is_disposable(seen.labels_of(service), path))
+    )

@@ -178,6 +178,12 @@ def describe_binding(outputs: Mapping[str, Any], plans: Plans) -> Iterator[Line]
     )
     if has_volumes and not outputs.get("marked"):
         yield Line("services are bound to the hosts that have their volumes, without a restart")
+    if outputs.get("deployed") and outputs.get("image_volumes") is None:
+        yield Line(
+            "a service with an anonymous volume, such as one that its image declares, restarts once. The volume gets "
+            "a name, keeps its files, and is then bound and moved like other volumes",
+            may=named(["*"], Verb.UPDATE_SERVICE, Verb.OUTAGE, Verb.MOVE_VOLUME),
+        )
 
 
 def describe_limits(fleet: Fleet) -> Iterator[Line]:

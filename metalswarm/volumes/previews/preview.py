@@ -9,10 +9,10 @@ from functools import cached_property
 from metalswarm.actions import Action, Line, Verb, named
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.previews.changes import StacksUpdate
-from metalswarm.compose.services.volumes import BY_HAND, Consumer, is_pin, pin_of
+from metalswarm.compose.services.volumes import BY_HAND, Consumer, is_disposable, is_pin, pin_of
 from metalswarm.compose.syntax.constraints import facts_of
 from metalswarm.settings.spec import Availability, Fleet, OnLeave
-from metalswarm.volumes.decisions.coverage import describe_image_volumes, describe_new_pins
+from metalswarm.volumes.decisions.coverage import describe_new_pins
 from metalswarm.volumes.decisions.doubts import describe_choices, give_up, is_abandoned
 from metalswarm.volumes.decisions.pinning import placement_edit
 from metalswarm.volumes.decisions.plan import choose_hosts, find_groups, released, unbound_data
@@ -101,7 +101,19 @@ class VolumesUpdate:
         if wanted := self.new.clusters[self.cluster].backup.volumes:
             saved_before = consumers_of(self.stacks.last) if backups else []
             yield from map(Line, describe_new_pins(saved_before, consumers_of(self.stacks.now), wanted.excluded))
-            yield from map(Line, describe_image_volumes(self._consumers, self.known.anonymous, wanted.excluded))
+        yield from self._anonymous()
+
+    def _anonymous(self) -> Iterator[Line]:
+        """Name the anonymous volumes that the last update or refresh has seen in services of the Compose files."""
+        services = {name: keys for plan in self.stacks.now.values() for name, keys in plan.get("services", {}).items()}
+        for name in sorted(self.known.anonymous.keys() & services.keys()):
+            paths = [path for path in self.known.anonymous[name] if not is_disposable(services[name], path)]
+            if paths and not services[name]["deploy.mode"].endswith("-job"):
+                yield Line(
+                    f"service {name} restarts, so that its anonymous volume at {', '.join(paths)} gets a name. "
+                    "If the files cannot be kept, the update refuses",
+                    may=named([name], Verb.UPDATE_SERVICE, Verb.OUTAGE),
+                )
 
     def _drained_before_release(self, bound: Mapping[str, str]) -> Iterator[Line]:
         """Name the services that are still bound during a drain, because their deployment comes later."""

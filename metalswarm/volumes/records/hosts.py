@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field, replace
+from typing import Any
 
+from metalswarm.compose.services.image_volumes import services_of, with_image_volumes
 from metalswarm.compose.services.min_replicas import minimums_in
 from metalswarm.compose.services.volumes import Consumer, consumers_in, custom_volumes
 from metalswarm.compose.syntax.constraints import facts_of
 from metalswarm.context import Context
 from metalswarm.deployment.deploy import read_stacks
+from metalswarm.deployment.image_volumes import image_notes, names_in_swarm
 from metalswarm.settings.spec import HOST_LABEL, Availability
 from metalswarm.swarm.spec import merged_labels
 from metalswarm.volumes.decisions.related import find_related
@@ -23,12 +26,14 @@ __all__ = ["RunNotes", "is_busy", "list_hosts", "loses_member", "read_declared"]
 class Declared:
     """The Compose files of a cluster. A host may change before this update has deployed them.
 
+    :ivar stacks: their documents, by Docker stack.
     :ivar custom: volumes with another driver or mount options.
     :ivar idle: services with `replicas: 0`.
     :ivar related: for each volume, the volumes whose host it prefers when it is new.
     :ivar minimums: of healthy replicas, by service.
     """
 
+    stacks: Mapping[str, Mapping[str, Any]] = field(repr=False)
     services: list[Consumer]
     custom: set[str]
     idle: set[str]
@@ -69,24 +74,31 @@ class RunNotes:
     warn: Callable[[str], None] = lambda text: None
 
 
-def read_declared(ctx: Context, cluster: str) -> Declared:
-    """Read the Compose files, once in each update."""
+def read_declared(ctx: Context, cluster: str, seen: Seen | None = None) -> Declared:
+    """Read the Compose files, once in each update, and add the volumes of the images that this update has asked.
+
+    :param seen: also add the volumes that the other services have from their images.
+    """
     declared = ctx.shared(RunNotes).declared
     if cluster not in declared:
-        stacks = read_stacks(ctx, cluster, ctx.folder).normal if ctx.fleet.clusters[cluster].has_stacks else {}
-        declared[cluster] = Declared(
-            services=[service for stack in stacks.items() for service in consumers_in(*stack)],
-            custom={name for stack in stacks.items() for name in custom_volumes(*stack)},
-            idle={
-                f"{stack}_{name}"
-                for stack, normal in stacks.items()
-                for name, service in (normal.get("services") or {}).items()
-                if int((service.get("deploy") or {}).get("replicas", 1)) == 0
-            },
-            related=find_related(stacks),
-            minimums={name: count for stack in stacks.items() for name, count in minimums_in(*stack).items()},
-        )
-    return declared[cluster]
+        has_stacks = ctx.fleet.clusters[cluster].has_stacks
+        declared[cluster] = _declared_in(read_stacks(ctx, cluster, ctx.folder).normal if has_stacks else {})
+    names = {**(names_in_swarm(seen.entries.values()) if seen else {}), **image_notes(ctx, cluster).names}
+    if not any(names.values()):
+        return declared[cluster]
+    stacks = declared[cluster].stacks
+    return _declared_in({stack: with_image_volumes(stack, normal, names) for stack, normal in stacks.items()})
+
+
+def _declared_in(stacks: Mapping[str, Mapping[str, Any]]) -> Declared:
+    return Declared(
+        stacks=stacks,
+        services=[service for stack in stacks.items() for service in consumers_in(*stack)],
+        custom={name for stack in stacks.items() for name in custom_volumes(*stack)},
+        idle={name for name, service in services_of(stacks).items() if int(service.deploy.get("replicas", 1)) == 0},
+        related=find_related(stacks),
+        minimums={name: count for stack in stacks.items() for name, count in minimums_in(*stack).items()},
+    )
 
 
 def loses_member(ctx: Context, cluster: str, host: str) -> bool:

@@ -85,6 +85,11 @@ class Seen:
         """Return the Docker stack of a service; empty without one."""
         return str((self.entries[service]["Spec"].get("Labels") or {}).get(NAMESPACE, ""))
 
+    def labels_of(self, service: str) -> Mapping[str, str]:
+        """Return the labels of a service and of its containers."""
+        spec = self.entries[service]["Spec"]
+        return {**((spec["TaskTemplate"].get("ContainerSpec") or {}).get("Labels") or {}), **(spec.get("Labels") or {})}
+
     def mounts_of(self, service: str) -> list[Mount]:
         return mounts_of(self.entries[service])
 

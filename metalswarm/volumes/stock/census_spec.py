@@ -11,7 +11,19 @@ from functools import cached_property
 
 from metalswarm.settings.sections.requirements import spell_size
 
-__all__ = ["DATA", "LOST", "UNREACHABLE", "Census", "Copy", "Kind", "Marker", "Stock", "Usage", "series_of"]
+__all__ = [
+    "DATA",
+    "LOST",
+    "UNREACHABLE",
+    "Anonymous",
+    "Census",
+    "Copy",
+    "Kind",
+    "Marker",
+    "Stock",
+    "Usage",
+    "series_of",
+]
 
 
 class Kind(StrEnum):
@@ -107,6 +119,26 @@ class Copy:
 
 
 @dataclass(frozen=True)
+class Anonymous:
+    """An anonymous volume that the container of a task writes.
+
+    :ivar path: in the container.
+    :ivar id: its name in Docker.
+    """
+
+    host: str
+    service: str
+    task: str
+    path: str
+    id: str
+
+    @property
+    def short_id(self) -> str:
+        """Its name in `limits.abandon`."""
+        return self.id[:12]
+
+
+@dataclass(frozen=True)
 class Stock:
     """The named volumes of one host.
 
@@ -116,6 +148,7 @@ class Stock:
     :ivar closed: volumes without `_data`, with which no container starts.
     :ivar devices: path of each remote volume whose data is on this host after all.
     :ivar mounts: remote volumes of Docker's own driver, whose mount options are in Docker's directory.
+    :ivar taken: anonymous volumes whose directory belongs to a named volume now.
     """
 
     copies: tuple[Copy, ...] = ()
@@ -125,6 +158,7 @@ class Stock:
     closed: frozenset[str] = frozenset()
     devices: Mapping[str, str] = field(default_factory=dict)
     mounts: frozenset[str] = frozenset()
+    taken: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True)

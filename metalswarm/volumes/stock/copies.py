@@ -24,9 +24,10 @@ from metalswarm.host.script import HostScript
 from metalswarm.settings.access import Access
 from metalswarm.settings.codec import decode, encode
 from metalswarm.ssh.session import Ssh
-from metalswarm.volumes.stock.census_spec import DATA, LOST, Copy, Kind, Marker, Stock, Usage
+from metalswarm.volumes.stock.census_spec import DATA, LOST, Anonymous, Copy, Kind, Marker, Stock, Usage
 
 _SERVICE = "com.docker.swarm.service.name"
+_TASK = "com.docker.swarm.task.id"
 _ANONYMOUS = re.compile("[0-9a-f]{64}")
 
 _LIST_COPIES = HostScript.load(__package__, "list-copies.sh")
@@ -41,6 +42,7 @@ class _OnDisk:
     remote: tuple[str, ...] = ()
     closed: tuple[str, ...] = ()
     copy: tuple[str, ...] = ()
+    taken: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -80,6 +82,7 @@ def read_stock(ctx: Context, access: Access) -> Stock:
         closed=frozenset(disk.closed) - remote,
         devices=engine.devices,
         mounts=frozenset(disk.remote),
+        taken=frozenset(disk.taken),
     )
 
 
@@ -116,20 +119,16 @@ def _copy(host: str, line: str) -> Copy | None:
     return Copy(host, volume, directory, has_data, marker if marker.lineage else None)
 
 
-def anonymous_volumes(ssh: Ssh) -> dict[str, tuple[str, ...]]:
-    """Return the paths of the anonymous volumes of each service on a host, including those that its image declares."""
+def list_anonymous(ssh: Ssh) -> list[Anonymous]:
+    """Return the anonymous volumes of the tasks on a host, including those that their images declare."""
     with DockerApi(ssh) as api:
-        return {
-            service: tuple(
-                sorted(
-                    mount["Destination"]
-                    for mount in one.get("Mounts") or ()
-                    if mount.get("RW") and _ANONYMOUS.fullmatch(mount.get("Name") or "")
-                )
-            )
-            for one in api.containers()
-            if (service := (one.get("Labels") or {}).get(_SERVICE))
-        }
+        return [
+            Anonymous(ssh.access.host, labels[_SERVICE], labels.get(_TASK, ""), mount["Destination"], mount["Name"])
+            for container in api.containers()
+            if _SERVICE in (labels := container.get("Labels") or {})
+            for mount in container.get("Mounts") or ()
+            if mount.get("RW") and _ANONYMOUS.fullmatch(mount.get("Name") or "")
+        ]
 
 
 class Volume:
@@ -180,6 +179,10 @@ class Volume:
     def set_aside(self, directory: str, kind: Kind) -> None:
         """Give a copy an unused name of a kind, if it exists. An empty one is removed."""
         self._run("set_aside", directory, kind)
+
+    def take(self, anonymous: str) -> None:
+        """Make the directory of an anonymous volume its `_data`, also while a container writes there."""
+        self._run("take", anonymous)
 
     def split_off(self, directory: str, name: str) -> None:
         """Make a copy the data of another volume, which must be new or empty."""

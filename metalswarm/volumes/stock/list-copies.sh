@@ -24,7 +24,10 @@ print_copy() {
 cd -- "$1/volumes" || exit
 for directory in */; do
     name=${directory%/}
-    if is_anonymous "$name"; then continue; fi
+    if is_anonymous "$name"; then
+        [ -d "$name/_data" ] || echo "taken $name"
+        continue
+    fi
     if grep -qs '"Mount[A-Za-z]*":"[^"]' "$name/opts.json"; then echo "remote $name"; fi
     [ -d "$name/_data" ] || echo "closed $name"
     for copy in "$name"/*; do

@@ -90,6 +90,15 @@ do_set_aside() {
     fi
 }
 
+# take ANONYMOUS_VOLUME. That volume is left without `_data`, which tells the next update that this step is done.
+do_take() {
+    enter
+    [ -d "../$1/_data" ] || return 0
+    rm -f _data.marker
+    mv -T "../$1/_data" _data
+    sync . "../$1"
+}
+
 # split COPY NEW_VOLUME
 do_split() {
     enter

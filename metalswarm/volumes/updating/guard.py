@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
 from metalswarm.cluster.quorum import Rule, may_restart, waives
+from metalswarm.compose.services.image_volumes import services_of
 from metalswarm.compose.services.volumes import Consumer
 from metalswarm.context import Context
 from metalswarm.errors import SILENT, ClusterError, HostError, PlanRefused
@@ -30,7 +31,9 @@ from metalswarm.volumes.stock.census_spec import Census, Kind, Stock
 from metalswarm.volumes.stock.copies import off_limits, other_owner, read_stock
 from metalswarm.volumes.updating.binding import bind, volumes_lock
 from metalswarm.volumes.updating.last_copies import last_copies
+from metalswarm.volumes.updating.naming import find_namings, give_names
 from metalswarm.volumes.updating.placing import stranded
+from metalswarm.volumes.updating.renames import Renames
 from metalswarm.volumes.updating.risks import Erasure, at_risk, left_behind, redefined, without_host
 from metalswarm.wait import Pending, wait_until
 
@@ -42,6 +45,7 @@ __all__ = [
     "before_update",
     "erased_data",
     "refuse_redefined",
+    "renamed",
     "roaming",
 ]
 
@@ -79,6 +83,17 @@ def refuse_redefined(record: Record, now: Review) -> None:
         refuse(record.ctx, redefined(custom, now.seen, census))
 
 
+def renamed(record: Record, now: Review, moved: Mapping[str, str]) -> list[Doubt]:
+    """Return the doubts about services that would start empty under a new name.
+
+    :param moved: the new cluster of each Docker stack that this update moves to another one.
+    """
+    if not now.seen.bindings:  # spares the reading of the Compose files
+        return []
+    wanted = services_of(read_declared(record.ctx, record.cluster, now.seen).stacks)
+    return [*dict.fromkeys(Renames(now.seen, now.census, wanted, moved, record.ctx.fleet.limits.abandon).doubts())]
+
+
 def _losing_their_trace(record: Record, now: Review) -> Iterator[Doubt]:
     """Yield the doubts about unbound volumes on silent hosts, if this update removes their services.
 
@@ -87,7 +102,7 @@ def _losing_their_trace(record: Record, now: Review) -> Iterator[Doubt]:
     for name in sorted(now.doubts.keys() - now.seen.bindings.keys()):
         doubt = now.doubts[name]
         if any(host in now.census.silent for host in doubt.hosts):
-            wanted = read_declared(record.ctx, record.cluster).services
+            wanted = read_declared(record.ctx, record.cluster, now.seen).services
             if not any(name in service.volumes for service in wanted):
                 yield doubt
 
@@ -100,7 +115,7 @@ def _missing_and_released(record: Record, now: Review) -> list[Doubt]:
     missing = {name for name, doubt in now.doubts.items() if doubt.missing and name in now.seen.bindings}
     if not missing:  # spares the reading of the Compose files
         return []
-    wanted = read_declared(record.ctx, record.cluster).services
+    wanted = read_declared(record.ctx, record.cluster, now.seen).services
     written = {name for service in wanted for name in service.written}
     return [now.doubts[name] for name in sorted(missing & written & released(wanted))]
 
@@ -109,7 +124,9 @@ def _unseen_copies(record: Record, now: Review, leaving: Collection[str]) -> lis
     """Return the doubts about hosts that leave a restored swarm, and cannot be asked."""
     ctx, doubts = record.ctx, []
     for host in take_census(ctx, now.seen.unasked.intersection(leaving)).silent:
-        if unseen := unseen_copies(host, now.seen, read_declared(ctx, record.cluster).services, ctx.fleet.limits):
+        if unseen := unseen_copies(
+            host, now.seen, read_declared(ctx, record.cluster, now.seen).services, ctx.fleet.limits
+        ):
             doubts += now.doubts_about(host) or unseen  # the former name the other copies too
     return doubts
 
@@ -129,7 +146,7 @@ def _left_behind(record: Record, now: Review, hosts: Collection[str], *, deploys
     settled = {*now.seen.bindings, *(() if deploys else released(now.seen.consumers))}
     if not doubts(settled):  # spares the reading of the Compose files
         return []
-    wanted = read_declared(ctx, record.cluster).services
+    wanted = read_declared(ctx, record.cluster, now.seen).services
     coming = (*wanted, *now.seen.foreign(beside=())) if deploys else ()
     return doubts(settled | released(wanted) | {name for service in coming for name in service.written})
 
@@ -146,6 +163,9 @@ def before_drain(ctx: Context, cluster: str, host: str, swarm: str | None) -> No
         record = Record(ctx, cluster, swarm, (host,))
         lock_for_update(record)
         seen = record.look()
+        if namings := find_namings(record, seen, host):
+            give_names(record, seen, namings)
+            seen = record.look()
         groups = groups_of(ctx, cluster, seen, seen.managed(None, [host]))
         # Most hosts have no such service. A census for each of them would take quadratic time.
         if any(host in seen.used_on([one.name]) for group in groups for one in group.consumers):

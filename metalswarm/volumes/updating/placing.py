@@ -364,7 +364,7 @@ def place_new(record: Record, seen: Seen, groups: Sequence[Group]) -> None:
     """Choose hosts for the volumes that do not exist yet. Without one that fits, their services stay pending."""
     ctx = record.ctx
     hosts, bindings = {host.name: host for host in list_hosts(ctx, record.cluster, seen)}, dict(seen.bindings)
-    related = read_declared(ctx, record.cluster).related
+    related = read_declared(ctx, record.cluster, seen).related
     # Volumes with few possible hosts come first, so that the others of their stack can join them.
     for group in sorted(groups, key=lambda group: sum(host.fits(group.consumers) for host in hosts.values())):
         new = [name for name in group.volumes if name not in bindings]

@@ -6,8 +6,9 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 
-from metalswarm.compose.services.volumes import Consumer
+from metalswarm.compose.services.volumes import DISPOSABLE, Consumer
 from metalswarm.settings.spec import Fleet
+from metalswarm.swarm.redundancy.observe import minimum_of
 from metalswarm.swarm.tasks.listing import service_of
 from metalswarm.volumes.decisions.doubts import Doubt, give_up, is_abandoned
 from metalswarm.volumes.decisions.plan import find_groups, released
@@ -54,6 +55,13 @@ class Erasure:
             for name in {*one.written} - {*seen.bindings}
         }
 
+    @cached_property
+    def per_host(self) -> set[str]:
+        """Volumes with other data on each host. Those of a service with a minimum have their own guard."""
+        live = ((seen.entries[one.name], one) for seen in self.swarms for one in seen.consumers)
+        replicated = {name for entry, one in live if minimum_of(entry) for name in one.written}
+        return self._released.intersection(name for one in self._consumers for name in one.written) - replicated
+
     def destroys(self, copy: Copy) -> bool:
         """Return True if a copy on the host has data that is nowhere else, and that nobody has given up."""
         if not copy.filled or copy.volume in self._disposable:
@@ -76,7 +84,7 @@ class Erasure:
         if self._is_unprepared or self.wanted is None:
             return True
         if copy.volume in self._released:
-            return False
+            return copy.volume in self.per_host
         was_bound = copy.marker is not None
         return was_bound or copy.volume in self.bound or copy.volume in self._bindable
 
@@ -139,7 +147,7 @@ def at_risk(erasure: Erasure, fleet: Fleet) -> list[Doubt]:
             cure = "run `metalswarm volume ls`, and save the copy if you need it"
         else:
             why = f"has its data on {host}, which an installation would erase"
-            cure = _cure(host, fleet)
+            cure = _cure_per_host(host) if name in erasure.per_host else _cure(host, fleet)
         doubts.append(Doubt(why, cure, (host,), (give_up([host], [name]),), own, what=f"volume {name}"))
     return doubts
 
@@ -194,6 +202,13 @@ def without_host(services: Collection[Consumer], seen: Seen, hosts: Collection[H
         if service.obstacle or seen.bindings.keys().isdisjoint(service.volumes)
         if not any(host.fits([service]) for host in active)
     }
+
+
+def _cure_per_host(host: str) -> str:
+    return (
+        f"undo the edit that reinstalls {host}, and save the files: each host has its own, so they do not move. "
+        f'If they are a cache, give the volume the label `{DISPOSABLE}: "true"`'
+    )
 
 
 def _cure(host: str, fleet: Fleet) -> str:

@@ -6,9 +6,11 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 
+from metalswarm.compose.services.image_volumes import Names
 from metalswarm.compose.services.volumes import Consumer
 from metalswarm.compose.stacks import stack_names
 from metalswarm.context import Context
+from metalswarm.deployment.image_volumes import names_in_swarm
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import ClusterError, PlanRefused
 from metalswarm.locks import timeout
@@ -40,8 +42,10 @@ from metalswarm.volumes.updating.guard import (
     before_update,
     erased_data,
     refuse_redefined,
+    renamed,
     roaming,
 )
+from metalswarm.volumes.updating.naming import find_namings, give_names
 from metalswarm.volumes.updating.placing import misplaced, place_groups, place_new, prepare_restores
 from metalswarm.wait import Pending, wait_until
 
@@ -59,14 +63,16 @@ class ClusterVolumes:
         self._record, self._notes = Record(ctx, cluster, None), ctx.shared(RunNotes)
         self._notes.warn = warn
 
-    def check(self, members: tuple[str, ...], erased: Collection[str], stacks: Collection[str] = ()) -> None:
+    def check(
+        self, members: tuple[str, ...], erased: Collection[str], stacks: Mapping[str, Collection[str]] | None = None
+    ) -> None:
         """Bind the services, and refuse the update before its first change if a volume cannot move.
 
         Without a manager, the update may be the repair of the cluster. Each host is checked again before it leaves.
 
         :param members: hosts of the cluster before the update.
         :param erased: hosts that the update reinstalls.
-        :param stacks: Docker stacks of the last update. It may remove one that was deployed by hand since.
+        :param stacks: Docker stacks of the last update, by cluster. It may remove one that was deployed by hand since.
         """
         self._notes.erased.update(erased)
         if not self._find(members):
@@ -75,15 +81,34 @@ class ClusterVolumes:
             return
         with volumes_lock(self._ctx, self._cluster):
             losing = {name for name in members if loses_member(self._ctx, self._cluster, name)}
-            now = self._bind(hosts=losing | self._hosts_of_removed_stacks(stacks))
+            hosts = losing | self._hosts_of_removed_stacks((stacks or {}).get(self._cluster, ()))
+            now = self._bind(hosts=hosts)
+            # A restored swarm may have services from before an earlier rename. The deployment judges those.
+            if self._knows_stacks(now.seen, (stacks or {}).get(self._cluster, ())):
+                refuse(self._ctx, renamed(self._record, now, self._moved_stacks(stacks or {})))
             groups = self._groups(now.seen) if now.seen.bindings else ()
             before_update(self._record, now, groups, losing)
+            if namings := find_namings(self._record, now.seen):
+                give_names(self._record, now.seen, namings)
+                now = self._bind(hosts=hosts)
+                groups = self._groups(now.seen)
+                before_update(self._record, now, groups, losing)
             related = {*members, *(host.name for host in list_hosts(self._ctx, self._cluster, now.seen))}
             self._drop_unasked(now.seen.unasked - related)
             prepare_restores(self._record, now, groups)
         if now.doubts:  # this update may be the one that brings a host back
             self._warn(str(explain(self._ctx, [*now.doubts.values()])))
         self.warn_of_unbound()
+
+    def name_anonymous(self) -> Names:
+        """Give names to the anonymous volumes of running services. Return the volumes that are in no Compose file."""
+        self._use_recorded_swarm()
+        with volumes_lock(self._ctx, self._cluster):
+            seen = self._record.look()
+            if namings := find_namings(self._record, seen):
+                give_names(self._record, seen, namings)
+                seen = self._record.look()
+        return names_in_swarm(seen.entries.values())
 
     @contextmanager
     def deploying(self, deployed: Collection[str] = ()) -> Iterator[Mapping[str, Collection[str]]]:
@@ -92,10 +117,8 @@ class ClusterVolumes:
         :param deployed: services of the last deployment.
         """
         self._notes.deployed[self._cluster] = deployed
-        with open_record(self._ctx, self._cluster) as consul:
-            birth = consul.read()
-        self._use(birth.swarm if birth else None)
-        record, wanted = self._record, self._wanted()
+        self._use_recorded_swarm()
+        record, wanted = self._record, self._wanted(self._record.look())
 
         def step() -> Pending | None:
             seen = record.look()
@@ -110,11 +133,13 @@ class ClusterVolumes:
                     return Pending(f"{silent} is being changed, and cannot say whether it still has its volumes")
             refuse_redefined(record, now)
             refuse(self._ctx, [doubt for name, doubt in now.doubts.items() if now.group_of(name).consumers])
+            refuse(self._ctx, renamed(record, now, {}))
             return place_groups(record, now, now.groups)
 
         with self._after(step):
             seen = record.look()
-            groups = self._groups(seen)
+            # Not the volumes of an image that was asked meanwhile: no host was searched for those.
+            groups = groups_of(self._ctx, self._cluster, seen, seen.managed(wanted))
             place_new(record, seen, groups)
             self._reopen(seen, wanted)
             yield {one.name: {*one.volumes} & {*group.volumes} for group in groups for one in group.consumers}
@@ -145,7 +170,7 @@ class ClusterVolumes:
         seen = self._record.look()
         undeclared = {
             name
-            for service in self._wanted()
+            for service in self._wanted(seen)
             for live in seen.consumers
             if live.name == service.name and seen.running_on(live.name)
             for name in set(live.written).difference(service.volumes)
@@ -264,6 +289,17 @@ class ClusterVolumes:
         """Return the constraints in the Compose files, by service."""
         return {one.name: one.constraints for one in self._wanted()}
 
+    def _knows_stacks(self, seen: Seen, last: Collection[str]) -> bool:
+        known = {*last, *stack_names(self._ctx.fleet.clusters[self._cluster])}
+        return all(seen.stack_of(name) in known for name in seen.entries if name not in seen.by_hand)
+
+    def _moved_stacks(self, last: Mapping[str, Collection[str]]) -> dict[str, str]:
+        """Return the name of the new cluster of each Docker stack that leaves this cluster for another one."""
+        clusters = self._ctx.fleet.clusters
+        removed = {*last.get(self._cluster, ())} - stack_names(clusters[self._cluster])
+        arriving = ((spec, removed.intersection(spec.stacks) - {*last.get(id_, ())}) for id_, spec in clusters.items())
+        return {stack: spec.name for spec, stacks in arriving for stack in stacks}
+
     def _hosts_of_removed_stacks(self, last_stacks: Collection[str]) -> set[str]:
         """Return the hosts of the services that were deployed by hand, in Docker stacks that this update removes."""
         removed = set(last_stacks) - stack_names(self._ctx.fleet.clusters[self._cluster])
@@ -319,6 +355,11 @@ class ClusterVolumes:
     def _use(self, swarm: str | None, *peers: str) -> None:
         self._record = Record(self._ctx, self._cluster, swarm, peers)
 
+    def _use_recorded_swarm(self) -> None:
+        with open_record(self._ctx, self._cluster) as consul:
+            birth = consul.read()
+        self._use(birth.swarm if birth else None)
+
     def _find(self, members: tuple[str, ...]) -> bool:
         """Use the swarm of these hosts. Return False if no manager answers."""
         with ReachableManagers(self._ctx, "", peers=members).open(None) as found:
@@ -326,15 +367,15 @@ class ClusterVolumes:
                 self._use(found[1].swarm, found[0].host)
             return found is not None
 
-    def _wanted(self) -> list[Consumer]:
-        services = read_declared(self._ctx, self._cluster).services
+    def _wanted(self, seen: Seen | None = None) -> list[Consumer]:
+        services = read_declared(self._ctx, self._cluster, seen).services
         if self._cluster not in self._notes.refused:
             return services
         live = {service.name: service.constraints for service in self._record.look().consumers}
         return [replace(service, constraints=live.get(service.name, service.constraints)) for service in services]
 
     def _groups(self, seen: Seen) -> list[Group]:
-        return groups_of(self._ctx, self._cluster, seen, seen.managed(self._wanted()))
+        return groups_of(self._ctx, self._cluster, seen, seen.managed(self._wanted(seen)))
 
     def _bind(self, wanted: Collection[Consumer] | None = None, *, hosts: Collection[str] = ()) -> Review:
         """Call :func:`bind`, and forget the volumes that the user has deleted and that no service needs."""
@@ -342,7 +383,7 @@ class ClusterVolumes:
         self._note_rivals(now)
         self._drop_unasked(now.seen.unasked & accounted_for(now))
         gone = {name for name in now.seen.bindings if now.is_deleted(name)}
-        if gone and (gone := gone - {name for one in self._wanted() for name in one.volumes}):
+        if gone and (gone := gone - {name for one in self._wanted(now.seen) for name in one.volumes}):
             self._record.write(dict.fromkeys(gone))
             self._record.label()
             return bind(self._record, wanted, hosts=hosts)

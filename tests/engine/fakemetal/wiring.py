@@ -67,6 +67,7 @@ metalswarm.rollout.successors.await_new_servers = lambda ctx, name, host: None
 metalswarm.swarm.membership.needed.refuse_needed_host = lambda ctx, name, host, wanted: None
 metalswarm.volumes.updating.guard.before_erase = create_autospec(metalswarm.volumes.updating.guard.before_erase)
 metalswarm.volumes.updating.update.ClusterVolumes = create_autospec(metalswarm.volumes.updating.update.ClusterVolumes)
+metalswarm.volumes.updating.update.ClusterVolumes.return_value.name_anonymous.return_value = {}
 metalswarm.swarm.contents.observe_contents = cluster.observe_contents
 metalswarm.consul.formed.wait_formed = cluster.await_consul
 metalswarm.swarm.membership.gates.wait_formed = cluster.await_managers

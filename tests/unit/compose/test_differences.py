@@ -85,7 +85,8 @@ SAME = [
     db("healthcheck: {test: 'pg_isready -h db', interval: 90s}, stop_grace_period: 1m30s"),
     db("deploy: {resources: {limits: {cpus: '0.5', memory: 64M}}, labels: [a=b]}, ulimits: {nofile: 9}"),
     db("volumes: [/data, '/srv/a:/a']") + "  web: {image: web, volumes: ['/srv/a:/a:ro'], depends_on: [db]}",
-    db("volumes: ['data:/data'], deploy: {replicas: 2}").replace("postgres:17", "app") + "volumes: {data: }",
+    db("volumes: ['data:/data'], deploy: {replicas: 2}").replace("postgres:17", "app")
+    + "volumes: {data: {labels: {metalswarm.shared: 'true'}}}",
     db("deploy: {replicas: 0, restart_policy: {condition: none}}"),
     db("networks: {a: {aliases: [b]}}") + "networks: {a: {driver_opts: {com.docker.network.driver.mtu: '1400'}}}",
     db("deploy: {mode: replicated-job, restart_policy: {condition: none}}") + "  a: {image: a, depends_on: [db]}",

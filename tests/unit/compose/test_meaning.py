@@ -54,8 +54,8 @@ def test_services_that_share_something_get_one_host(tmp_path: Path, name: str, t
     ("first", "second", "bound"),
     [
         ("volumes: ['/var/run/db:/s']", "volumes: ['/run/db/db.sock:/s:ro']", ["db web"]),
-        ("volumes: ['/srv/a:/a'], scale: 2", "", ["db"]),
-        ("volumes: ['dat:/a'], scale: 2", "", ["db"]),
+        ("volumes: ['/srv/a:/a']", "volumes: ['/srv/a:/a:ro'], scale: 2", ["db web"]),
+        ("volumes: ['dat:/a']", "volumes: ['dat:/a:ro'], scale: 2", ["db web"]),
         ("volumes: ['/srv/a:/a']", "volumes: ['/srv/ab:/a']", ["db", "web"]),
         ("volumes: ['/srv/a:/a']", "volumes: ['/:/host:ro']", ["db"]),
         ("volumes: ['/srv/a:/a:ro']", "volumes: ['/srv/a:/a:ro']", []),
@@ -81,11 +81,11 @@ def test_constraints_that_separate_a_group_are_reported(tmp_path: Path) -> None:
     text = pair(keys % "n1", keys % "n2")
     assert "keeps db and web on different hosts, where they cannot share /srv/a" in refusals(tmp_path, text)[0]
     assert "match no host that also takes service shop_db" in refusals(tmp_path, text, compose=True, one_host=True)[0]
-    assert not groups(prepare(tmp_path, pair(keys % "n1", keys % "n1"), compose=True))
+    assert groups(prepare(tmp_path, pair(keys % "n1", keys % "n1"), compose=True)) == ["db", "web"], "each has its pin"
 
 
 def test_a_file_for_swarm_is_told_the_label_and_a_wrong_one_is_refused(tmp_path: Path) -> None:
-    text = pair("volumes: ['dat:/a']", "volumes: ['dat:/a'], deploy: {replicas: 2, labels: {%s}}")
+    text = pair("volumes: ['dat:/a']", "volumes: ['dat:/a:ro'], deploy: {replicas: 2, labels: {%s}}")
     (note,) = prepare(tmp_path, text % "", compose=False).notes
     followed = prepare(tmp_path, text % note.split("`")[1], compose=False)
     assert (groups(followed), followed.notes) == (["db web"], ())

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from metalswarm.compose.services.volumes import DISPOSABLE, PINNED, Consumer, Mount
-from metalswarm.volumes.decisions.coverage import describe_image_volumes, find_gaps, with_anonymous
+from metalswarm.volumes.decisions.coverage import find_gaps, with_anonymous
 
 NAMED, BIND = Mount("volume", "shop_data", "/data"), Mount("bind", "/srv/wiki", "/data")
 DEVICE = Mount("volume", "shop_media", "/media", options={"o": "bind", "device": "/srv/media"})
@@ -47,9 +47,3 @@ def test_saved_data_and_mounts_without_data_are_not_named():
 def test_a_volume_of_the_image_hides_data_only_inside_a_saved_mount(outer):
     inner, beside = gaps(*with_anonymous([outer], ["/data/pgdata", "/database"]), pinned=True)
     assert (outer.source in inner.inside, beside.inside) == (True, "")
-
-
-def test_the_preview_names_a_volume_that_only_the_image_declares():
-    service = Consumer("shop_db").mounting([Mount("volume", "", "/declared")], {})
-    (line,) = describe_image_volumes([service], {"shop_db": ("/declared", "/image", "/cache")}, ["shop_db:/cache"])
-    assert line.startswith("no backup of anonymous volume /image of service shop_db")

@@ -35,7 +35,7 @@ def swarm(binding=None, *hosts):
         ("silent", swarm(Binding("n1")), (), False, True),
         ("silent", swarm(Binding("n2")), (), False, False),
         ("remote", swarm(Binding("n1")), [DB], False, True),
-        ("data:a", swarm(), [SEVERAL], False, False),
+        ("data:a", swarm(), [SEVERAL], False, True),
         ("data", swarm(None, "n1"), [SEVERAL], True, True),
         ("data", (), [SEVERAL], True, True),
         ("data", swarm(None, "n1"), [CACHE], True, False),

@@ -89,3 +89,14 @@ def test_anonymous_and_remote_volumes_have_no_copies(host, tmp_path):
     (tmp_path / "swarm").mkdir()
     (tmp_path / "swarm/docker-state.json").touch()
     assert host.stock() == Stock(remote={"db"}, in_swarm=True, mounts={"db"})
+
+
+def test_an_anonymous_volume_is_taken_once_and_its_writer_follows_it(host, tmp_path):
+    anonymous = tmp_path / "volumes" / ("a1" * 32)
+    (anonymous / DATA).mkdir(parents=True)
+    with (anonymous / DATA / "rows").open("w") as rows:
+        for _ in range(2):
+            host.volume.take(anonymous.name)
+        rows.write("later")
+    assert (host.data / "rows").read_text() == "later"
+    assert host.stock() == Stock((Copy(Shell.access.host, "db"),), taken={anonymous.name})

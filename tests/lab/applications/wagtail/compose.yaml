@@ -13,7 +13,7 @@ services:
     healthcheck: {test: "wget -qO- 127.0.0.1:8000/version", interval: 5s, start_period: 2m}
     deploy:
       replicas: 2
-      labels: {metalswarm.domain: "cms.test:8000"}
+      labels: {metalswarm.domain: "cms.test:8000", metalswarm.stays-with: cms_media}
 
   migrate:
     <<: *django

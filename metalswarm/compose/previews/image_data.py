@@ -1,0 +1,57 @@
+"""The volumes that images declare, in a preview. It asks no image, and knows only those of the last update."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from typing import Any
+
+from metalswarm.actions import Line
+from metalswarm.cluster.preview import names_in_short
+from metalswarm.compose.previews.changes import Plans
+from metalswarm.compose.services.image_volumes import Names
+from metalswarm.compose.services.volumes import DISPOSABLE, SEVERAL_REPLICAS, Consumer, is_disposable
+from metalswarm.settings.codec import decode, encode
+
+__all__ = ["describe_unasked_images", "with_image_data"]
+
+_ORDER = "deploy.update_config.order"
+
+
+def with_image_data(plans: Plans, names: Names) -> Plans:
+    """Return the plans as if the Compose files had these volumes."""
+    return {stack: _completed(plan, names) for stack, plan in plans.items()}
+
+
+def _completed(plan: Mapping[str, Any], names: Names) -> Mapping[str, Any]:
+    if names.keys().isdisjoint(plan.get("services", ())):
+        return plan
+    services, data = dict(plan["services"]), {entry["name"]: entry for entry in plan.get("data", ())}
+    for name, settings in plan["services"].items():
+        if volumes := {volume for path, volume in names.get(name, {}).items() if not is_disposable(settings, path)}:
+            service = decode(Consumer, data[name]) if name in data else _without_data(name, settings)
+            mounted, written = (tuple(sorted(volumes.union(own))) for own in (service.volumes, service.written))
+            data[name] = encode(replace(service, volumes=mounted, written=written))
+            services[name] = {**settings, _ORDER: "stop-first"}
+    return {**plan, "services": services, "data": [*data.values()]}
+
+
+def _without_data(name: str, settings: Mapping[str, Any]) -> Consumer:
+    several = SEVERAL_REPLICAS if int(settings.get("deploy.replicas", 1)) > 1 else ""
+    obstacle = "global service" if settings["deploy.mode"].startswith("global") else several
+    return Consumer(name, obstacle, constraints=tuple(settings.get("deploy.placement.constraints", ())))
+
+
+def describe_unasked_images(last: Plans, now: Plans) -> Iterator[Line]:
+    """Name the services whose next image may declare a volume that the last update has not seen."""
+    before = {name: one.get("image") for plan in last.values() for name, one in plan.get("services", {}).items()}
+    services = sorted(
+        name
+        for plan in now.values()
+        for name, settings in plan.get("services", {}).items()
+        if before.get(name) != settings.get("image") and settings.get(DISPOSABLE) != "true"
+    )
+    if services:
+        yield Line(
+            f"if an image declares a volume, its service gets a bound one and stops first ({names_in_short(services)})"
+        )

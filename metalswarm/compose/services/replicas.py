@@ -1,0 +1,75 @@
+"""The data of a service with several replicas. Its file has to say whether they share it, or each host has its own."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
+
+from metalswarm.compose.services.min_replicas import MIN_REPLICAS
+from metalswarm.compose.services.volumes import (
+    DISPOSABLE,
+    PINNED,
+    SEVERAL_REPLICAS,
+    SHARED,
+    STAYS_WITH,
+    Consumer,
+    is_pin,
+    pin_of,
+)
+
+if TYPE_CHECKING:
+    from metalswarm.compose.checked import CheckedService
+
+__all__ = ["check_replicas", "has_undecided_data"]
+
+
+def has_undecided_data(service: Consumer, labels: Mapping[str, str]) -> bool:
+    """Return True if several replicas write data that may be a database, and no label says how."""
+    return _is_undecided(service, labels) and bool(_volumes(service.exclusive) or _directories(service, labels))
+
+
+def check_replicas(checked: CheckedService, service: Consumer) -> None:
+    """Refuse replicas that would write the same files, or different files on each host, without being asked to.
+
+    The translation has already put the replicas of a shared volume on one host, unless their file spreads them.
+    """
+    labels = {**(checked.settings.get("labels") or {}), **(checked.deploy.get("labels") or {})}
+    if not _is_undecided(service, labels):
+        return
+    apart = f'`{STAYS_WITH}: ""` in `deploy.labels` for separate files on each host, without moves and backups'
+    if volumes := _volumes(service.exclusive):
+        what = f"is too many for the volume {volumes[0]}: the replicas would write the same files, or split them"
+        allowed = (
+            f'1, as for a database; the label `{SHARED}: "true"` on the volume if they may share it, as with uploads; '
+            f'`{DISPOSABLE}: "true"` on the volume of a cache; or {apart}'
+        )
+    elif directories := _directories(service, labels):
+        what = f"is too many for the {directories[0]}: the replicas would write the same files, or split them"
+        allowed = (
+            f"1, as for a database; `{STAYS_WITH}: {pin_of(service.name)}` in `deploy.labels` if they may share it on "
+            f'one host; `{PINNED}: "false"` there if all hosts share it; or {apart}'
+        )
+    elif anonymous := [what for what in service.other_data if what.startswith("anonymous")]:
+        what = f"is too many for the {anonymous[0]}: each new task would start with an empty one"
+        path = anonymous[0].removeprefix("anonymous volume ")
+        allowed = f"1, as for a database; or `{DISPOSABLE}: {path}` in `deploy.labels` if the files may be lost"
+    elif service.shared:
+        what = f"gives each host different files in the volume {service.shared[0]}, because the replicas are spread"
+        allowed = f"`{STAYS_WITH}: {service.shared[0]}` in `deploy.labels` to keep them together; or {apart}"
+    else:
+        return
+    checked.refuse_update(("deploy", "replicas"), what, allowed, value=checked.deploy["replicas"])
+
+
+def _is_undecided(service: Consumer, labels: Mapping[str, str]) -> bool:
+    return service.obstacle == SEVERAL_REPLICAS and STAYS_WITH not in labels and MIN_REPLICAS not in labels
+
+
+def _volumes(names: tuple[str, ...]) -> list[str]:
+    return [name for name in names if not is_pin(name)]
+
+
+def _directories(service: Consumer, labels: Mapping[str, str]) -> list[str]:
+    """Describe its paths on the hosts. A name like `data-{{.Task.Slot}}` asks for a volume for each replica."""
+    described = () if labels.get(PINNED) == "false" else service.other_data
+    return [what for what in described if not what.startswith("anonymous") and "{{" not in what]

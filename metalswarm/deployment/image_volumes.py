@@ -1,0 +1,198 @@
+"""Before a service is deployed, a Docker Engine is asked which volumes its image declares."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+
+from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
+from metalswarm.compose.deployment import Deployment
+from metalswarm.compose.services.image_volumes import Names, StackService, named_in, services_of, with_image_volumes
+from metalswarm.compose.services.volumes import DISPOSABLE, absolute, with_volumes
+from metalswarm.compose.syntax.constraints import read_constraint
+from metalswarm.compose.syntax.names import BUILT_LABEL
+from metalswarm.context import Context
+from metalswarm.deployment.builds.stock import ready_nodes
+from metalswarm.deployment.images import IMAGE_LABEL, has_hand_image, image_of
+from metalswarm.deployment.objects import Entry, id_of, labels_of, mounts_of, name_of
+from metalswarm.docker.api import DockerApi, EngineRefused
+from metalswarm.docker.image import full_name
+from metalswarm.docker.registry import registry_login
+from metalswarm.errors import ClusterError, HostError, PlanRefused
+from metalswarm.host.connection import connect_quietly
+from metalswarm.parallel import in_parallel
+from metalswarm.swarm.image_supply.images import PARALLEL_TRANSFERS
+from metalswarm.swarm.image_supply.prefetch import ImageMissing
+from metalswarm.swarm.managers import Managers
+from metalswarm.swarm.record import open_record
+from metalswarm.swarm.supervision.advice import advise, pull_advice, read_swarm
+from metalswarm.swarm.tasks.listing import read_tasks
+from metalswarm.swarm.tasks.placement import NodeCandidate
+
+__all__ = ["ImageNotes", "image_notes", "names_in_swarm", "with_declared_volumes"]
+
+
+@dataclass
+class ImageNotes:
+    """The findings of this run about one cluster.
+
+    :ivar names: for each service whose image was asked.
+    :ivar unseen: for a service whose containers may have anonymous volumes, the host that could not tell.
+    """
+
+    names: dict[str, Mapping[str, str]] = field(default_factory=dict)
+    unseen: dict[str, str] = field(default_factory=dict)
+
+
+class _Notes(dict[str, ImageNotes]):
+    """By cluster."""
+
+
+def image_notes(ctx: Context, cluster: str) -> ImageNotes:
+    return ctx.shared(_Notes).setdefault(cluster, ImageNotes())
+
+
+def names_in_swarm(services: Iterable[Entry]) -> Names:
+    return {name_of(entry): names for entry in services if (names := named_in(mounts_of(entry)))}
+
+
+def with_declared_volumes(
+    ctx: Context, cluster: str, managers: Managers, stack: Deployment, deployed: Collection[str], live: Sequence[Entry]
+) -> Deployment:
+    """Return the stack with a named volume for each path that the images of the deployed services declare.
+
+    :param live: the services of the swarm, as the API lists them.
+    :raises ImageMissing: no host can get an image.
+    :raises PlanRefused: a service would lose the data in such a path.
+    """
+    entries, notes = {name_of(entry): entry for entry in live}, image_notes(ctx, cluster)
+    services = [service for name, service in services_of({stack.name: stack.document}).items() if name in deployed]
+    asked = [service for service in services if service.labels.get(DISPOSABLE) != "true"]
+    declared = _Images(ctx, cluster, managers, entries).ask(asked) if asked else {}
+    earlier, names = names_in_swarm(live), {}
+    for service in services:
+        names[service.name] = service.names(declared.get(service.name, ()), earlier.get(service.name, {}))
+        if problem := service.splits(names[service.name]):
+            raise _refusal(service, *problem)
+        if service.name in entries and (host := notes.unseen.get(service.name)):
+            _refuse_unseen(service, entries[service.name], declared.get(service.name, ()), host)
+    notes.names |= names
+    return replace(stack, document=with_image_volumes(stack.name, stack.document, names))
+
+
+def _refuse_unseen(service: StackService, entry: Entry, declared: Collection[str], host: str) -> None:
+    """Refuse to replace a container whose anonymous volumes could not get their names."""
+    mounts = {absolute(mount.target): mount for mount in mounts_of(entry)}
+    paths = {*map(absolute, declared), *mounts}
+    anonymous = {path for path in paths if path not in mounts or mounts[path].is_anonymous}
+    kept = {*service.unnamed(declared), *(path for path, mount in service.mounts.items() if mount.is_plain_volume)}
+    if at_risk := sorted(anonymous & kept):
+        raise _refusal(
+            service,
+            f"would lose its files in {', '.join(at_risk)}, because it runs on {host}, which cannot be asked",
+            f"bring {host} back for one update, in the inventory and in service. "
+            f"To give up these files, {service.disposable_edit(at_risk)}",
+        )
+
+
+def _refusal(service: StackService, why: str, cure: str) -> PlanRefused:
+    return PlanRefused(f"nothing was deployed to stack {service.stack}: service {service.name} {why}", next_step=cure)
+
+
+class _Images:
+    """The images of some services, on the hosts of their cluster."""
+
+    def __init__(self, ctx: Context, cluster: str, managers: Managers, entries: Mapping[str, Entry]) -> None:
+        self._ctx, self._cluster, self._managers, self._entries = ctx, cluster, managers, entries
+        with managers() as api:
+            self._nodes = [node for node in ready_nodes(ctx, cluster, api) if not ctx.fencing.known(node.host)]
+            self._tasks = read_tasks(api, [*map(id_of, entries.values())]) if entries else []
+        with open_record(ctx, cluster) as record:
+            self._pushed = {*map(full_name, record.images())}
+
+    def ask(self, services: Sequence[StackService]) -> dict[str, Collection[str]]:
+        """Return the declared paths by service."""
+        # A service without a task does not fail for its image, so one with tasks speaks for all with the same image.
+        users = {self._image(service): service for service in sorted(services, key=_starts_tasks)}
+        paths = in_parallel(lambda image: self._declared(users[image]), users, limit=PARALLEL_TRANSFERS)
+        return {service.name: paths[self._image(service)] for service in services}
+
+    def _image(self, service: StackService) -> str:
+        """Return its next image. A service keeps the digest of its image until its file names another image."""
+        entry, written = self._entries.get(service.name), str(service.settings["image"])
+        is_kept = entry and labels_of(entry).get(IMAGE_LABEL) == written and not has_hand_image(entry)
+        return image_of(entry) if entry and is_kept else written
+
+    def _may_be_outdated(self, service: StackService) -> bool:
+        """Return True if the deployment asks the registry for the tag, which a host may have for an older image."""
+        image, entry = self._image(service), self._entries.get(service.name)
+        is_ours = BUILT_LABEL in service.labels or full_name(image) in self._pushed
+        return not (is_ours or "@" in image or (entry and image_of(entry) == image))
+
+    def _hosts(self, service: StackService) -> list[NodeCandidate]:
+        """Return the nodes, first those that are likely to need the image anyway."""
+        entry = self._entries.get(service.name)
+        used = {task.node for task in self._tasks if entry and task.service == id_of(entry) and task.state == "running"}
+        written = with_volumes((service.deploy.get("placement") or {}).get("constraints") or ())
+        constraints = [*map(read_constraint, written)]
+
+        def rank(node: NodeCandidate) -> tuple[bool | str, ...]:
+            fits = node.open and all(map(node.meets, constraints))
+            return not fits, node.id not in used, node.role == "manager", node.host
+
+        return sorted(self._nodes, key=rank)
+
+    def _declared(self, service: StackService) -> Collection[str]:
+        image, nodes = self._image(service), self._hosts(service)
+        silent: dict[str, str] = {}
+        refused: dict[str, tuple[str, str]] = {}
+        for pulls in (True, False) if self._may_be_outdated(service) else (False, True):
+            for node in nodes:
+                # A registry gives the same answer to all hosts of an architecture.
+                if node.host in silent or (pulls and node.arch in refused):
+                    continue
+                try:
+                    if (paths := self._ask_host(node.host, image, pulls=pulls)) is not None:
+                        return paths
+                except EngineRefused as error:
+                    refused.setdefault(node.arch, (node.host, error.seen or error.what))
+                except (ClusterError, HostError) as error:
+                    silent[node.host] = error.brief
+        if not _starts_tasks(service):  # the deployment that gives it a replica asks again
+            return ()
+        raise self._failure(service, image, [*refused.values()], silent)
+
+    def _ask_host(self, host: str, image: str, *, pulls: bool) -> Collection[str] | None:
+        ctx, name = self._ctx, full_name(image)
+        with DockerApi(connect_quietly(ctx, host)) as api:
+            if pulls:
+                ctx.run.progress(f"{host}: pulling the image {image.partition('@')[0]}")
+                api.pull_image(name, registry_login(ctx, name), deadline=ctx.run.deadline(ctx.fleet.deadlines.packages))
+            return api.image_volumes(image)
+
+    def _failure(
+        self, service: StackService, image: str, refused: Sequence[tuple[str, str]], silent: Mapping[str, str]
+    ) -> ImageMissing:
+        start, what = f"nothing was deployed to stack {service.stack}", image.partition("@")[0]
+        if not refused:
+            return ImageMissing(
+                f"{start}: no host can say which volumes the image {what} of service {service.name} declares",
+                seen="; ".join(silent.values()) or "no node is ready",
+                next_step="run `metalswarm status`, which names the cause",
+            )
+        host, answer = refused[0]
+        cure = pull_advice(image, answer, host)
+        if "@" not in image:  # the name may be wrong
+            with self._managers() as api:
+                swarm = read_swarm(api, self._ctx.fleet, self._cluster)
+            cure = advise(swarm, service.name, f"No such image: {image} ({answer})")
+        return ImageMissing(
+            f"{start}: {host} cannot get the image {what} of service {service.name}",
+            tried=["a pull from the registry", "the images on the other hosts"],
+            seen=answer,
+            next_step=cure,
+        )
+
+
+def _starts_tasks(service: StackService) -> bool:
+    return int(service.deploy.get("replicas", 1)) > 0 or SCHEDULE_LABEL in service.labels

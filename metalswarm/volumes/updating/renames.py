@@ -1,0 +1,107 @@
+"""Services that an update would start empty, because their volume, service or Docker stack has a new name. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass
+
+from metalswarm.compose.services.image_volumes import FROM_IMAGE, StackService
+from metalswarm.compose.services.volumes import ONE_HOST, PINNED, Mount, absolute, pin_of
+from metalswarm.deployment.images import image_of
+from metalswarm.docker.image import full_name
+from metalswarm.volumes.decisions.doubts import Choice, Doubt, entries, is_abandoned
+from metalswarm.volumes.decisions.mounts import directory_of, holds_data
+from metalswarm.volumes.records.observe import Seen
+from metalswarm.volumes.stock.census_spec import DATA, Census
+
+__all__ = ["Renames"]
+
+
+@dataclass(frozen=True)
+class Renames:
+    """The services of a swarm, and those that replace them.
+
+    :ivar wanted: services of the Compose files, by name.
+    :ivar moved: the new cluster of each Docker stack that this update moves to another one.
+    :ivar abandon: the setting `limits.abandon`.
+    """
+
+    seen: Seen
+    census: Census
+    wanted: Mapping[str, StackService]
+    moved: Mapping[str, str]
+    abandon: Collection[str]
+
+    def doubts(self) -> Iterator[Doubt]:
+        used = {mount.source for service in self.wanted.values() for mount in service.mounts.values()}
+        for old in (consumer for consumer in self.seen.consumers if consumer.name not in self.seen.by_hand):
+            for mount in self.seen.mounts_of(old.name):
+                if mount.source in old.written and mount.source not in used and self._is_at_stake(mount.source):
+                    yield from self._about_volume(old.name, mount)
+            if old.name not in self.wanted and pin_of(old.name) in old.written and self._is_at_stake(pin_of(old.name)):
+                yield from self._about_pin(old.name)
+
+    def _is_at_stake(self, volume: str) -> bool:
+        """Return True for a bound volume that has data or may have, and that the settings do not give up."""
+        if (binding := self.seen.bindings.get(volume)) is None or is_abandoned(self.abandon, binding.host, [volume]):
+            return False
+        copy = self.census.usable(volume, binding.host)
+        return binding.host not in self.census.stocks or bool(copy and copy.filled)
+
+    def _successors(self, old: str) -> list[StackService]:
+        """Return the service itself, or the new services with its name in another stack or with its image."""
+        if old in self.wanted:
+            return [self.wanted[old]]
+        key, image = old.removeprefix(f"{self.seen.stack_of(old)}_"), _repository(image_of(self.seen.entries[old]))
+        new = (service for name, service in self.wanted.items() if name not in self.seen.entries)
+        return [service for service in new if service.key == key or _repository(service.settings["image"]) == image]
+
+    def _about_volume(self, old: str, mount: Mount) -> Iterator[Doubt]:
+        volume = mount.source
+        if cluster := self.moved.get(self.seen.stack_of(old)):
+            cure = "undo the edit that moves it, and copy the data yourself"
+            why = f"does not move to cluster {cluster}, so service {old} would start there without its data"
+            yield self._doubt(volume, why, cure)
+        for service in self._successors(old):
+            if self._starts_empty(service, old, mount):
+                cure = (
+                    f"to keep the data, mount a volume with `name: {volume}` at {mount.target} "
+                    f"in service {service.key} of stack {service.stack}"
+                )
+                yield self._doubt(
+                    volume, f"would no longer be used, and service {service.name} would start empty", cure
+                )
+
+    def _starts_empty(self, service: StackService, old: str, dropped: Mount) -> bool:
+        # The image of a new service is asked only later, when the old service may be gone.
+        if FROM_IMAGE in dropped.labels and absolute(dropped.target) in service.unnamed([dropped.target]):
+            return True
+        had = {mount.source for mount in self.seen.mounts_of(old)}
+        new = (mount for mount in service.mounts.values() if holds_data(mount) and mount.source not in had)
+        return any(not self._exists(mount.source) for mount in new)
+
+    def _exists(self, volume: str) -> bool:
+        return volume in self.seen.bindings or any(copy.filled for copy in self.census.copies(volume, DATA))
+
+    def _about_pin(self, old: str) -> Iterator[Doubt]:
+        pin, directories = pin_of(old), {*map(directory_of, filter(holds_data, self.seen.mounts_of(old)))} - {""}
+        for service in self._successors(old):
+            constraints = (service.deploy.get("placement") or {}).get("constraints") or ()
+            is_free = not any(map(ONE_HOST.match, constraints)) and pin_of(service.name) not in self.seen.bindings
+            same = directories.intersection(map(directory_of, service.mounts.values()))
+            if same and is_free and service.labels.get(PINNED) == "true":
+                why = f"has {', '.join(sorted(same))}, and service {service.name} may start on another host"
+                cure = (
+                    f"to keep the data, add the constraint `node.hostname == {self.seen.bindings[pin].host}` "
+                    f"to service {service.key} of stack {service.stack}"
+                )
+                yield self._doubt(pin, why, cure)
+
+    def _doubt(self, volume: str, why: str, cure: str) -> Doubt:
+        host = self.seen.bindings[volume].host
+        choice = Choice("start empty, and leave the old data on its host", entries([host], [volume]))
+        return Doubt(why, cure, (host,), (choice,), what=f"volume {volume} on {host}")
+
+
+def _repository(image: str) -> str:
+    return full_name(image.partition("@")[0]).rpartition(":")[0]

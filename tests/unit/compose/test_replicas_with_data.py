@@ -1,0 +1,57 @@
+"""Several replicas neither share nor split their files unasked."""
+
+import pytest
+
+from metalswarm.compose.services.volumes import consumers_in
+from tests.unit.compose.projects import db
+from tests.unit.compose.test_labels import prepare
+
+pytestmark = pytest.mark.usefixtures("compose_bin")
+
+PLAIN, SHARED = "{}", "{labels: {metalswarm.shared: 'true'}}"
+SPREAD = "placement: {preferences: [{spread: node.labels.rack}]}"
+
+
+def read(tmp_path, mount, volume, deploy):
+    text = db(f"volumes: ['{mount}:/media'], deploy: {{replicas: 2, {deploy}}}") + f"volumes: {{media: {volume}}}"
+    return prepare(tmp_path, text)
+
+
+@pytest.mark.parametrize(
+    ("mount", "volume", "deploy", "cure"),
+    [
+        ("media", PLAIN, "", '`metalswarm.shared: "true"` on the volume'),
+        ("media", PLAIN, SPREAD, '`metalswarm.stays-with: ""`'),
+        ("media", SHARED, SPREAD, "`metalswarm.stays-with: shop_media`"),
+        ("/srv/media", PLAIN, "", "`metalswarm.stays-with: shop_db.pinned`"),
+    ],
+)
+def test_replicas_with_data_are_refused_until_the_file_decides(tmp_path, mount, volume, deploy, cure):
+    (harm,) = read(tmp_path, mount, volume, deploy).harms
+    assert "services.db.deploy.replicas = 2" in harm
+    assert cure in harm
+
+
+@pytest.mark.parametrize(
+    ("mount", "volume", "labels", "follows"),
+    [
+        ("media", SHARED, "", "shop_media"),
+        ("media", PLAIN, "metalswarm.stays-with: shop_media", "shop_media"),
+        ("media", PLAIN, "metalswarm.stays-with: ''", ""),
+        ("media", "{labels: {metalswarm.disposable: 'true'}}", "", ""),
+        ("/srv/media", PLAIN, "metalswarm.stays-with: shop_db.pinned", "shop_db.pinned"),
+        ("/srv/media", PLAIN, "metalswarm.stays-with: ''", ""),
+    ],
+)
+def test_each_printed_edit_is_accepted(tmp_path, mount, volume, labels, follows):
+    prepared = read(tmp_path, mount, volume, f"labels: {{{labels}}}")
+    assert not prepared.harms
+    assert next(consumers_in("shop", prepared.normal["shop"])).follows == follows
+
+
+def test_an_anonymous_volume_of_replicas_needs_the_label_of_a_cache(tmp_path):
+    (harm,) = prepare(tmp_path, db("volumes: [/cache], deploy: {replicas: 2}")).harms
+    assert "`metalswarm.disposable: /cache` in `deploy.labels`" in harm
+    prepared = prepare(tmp_path, db("volumes: [/cache], deploy: {replicas: 2, labels: [metalswarm.disposable=/cache]}"))
+    assert prepared.normal["shop"]["services"]["db"]["volumes"] == [{"type": "volume", "target": "/cache"}]
+    assert not prepared.harms
