@@ -228,6 +228,7 @@ def test_a_release_lets_a_host_go_first_whose_new_label_it_needs(user: User) -> 
     user.simulation.stacks["site"]["services"]["web"]["deploy"]["placement"] = {
         "constraints": ["node.labels.tier == other"]
     }
+    user.world.clock.random.seed(0)  # n1 restarts its engine before the release begins
     user.succeeds("label n1; daemon; up")
     assert {host.name for host, _ in user.world.containers(WEB)} == {"n1"}
 
