@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import re
 import socket
 import struct
@@ -15,6 +16,7 @@ from lab.spec import LabSpec
 from metalswarm.wait import Run
 
 PORT, BIN = 5432, "/usr/lib/postgresql/17/bin"
+_MD5 = struct.pack("!i", 5)
 _PROGRAMS = ("postgres", "initdb", "pg_amcheck", "pg_basebackup")
 _START = f"""
 [ -e /data/pg/PG_VERSION ] || {{ {BIN}/initdb -N -k /data/pg; echo 'host all all all trust' >>/data/pg/pg_hba.conf; }}
@@ -57,7 +59,11 @@ def postgres_root(spec: LabSpec, folder: Path) -> Path:
     return folder / "root.tar"
 
 
-def query(address: str, sql: str) -> list[str]:
+def _md5(data: bytes) -> bytes:
+    return hashlib.md5(data).hexdigest().encode()
+
+
+def query(address: str, sql: str, password: str = "") -> list[str]:
     """Return the first column of each row, once the transaction is committed.
 
     :raises OSError: no connection, or an error of the server.
@@ -72,5 +78,8 @@ def query(address: str, sql: str) -> list[str]:
                 body = answers.read(max(0, int.from_bytes(answers.read(4)) - 4))
                 if kind in (b"", b"E"):
                     raise ConnectionError(body or "closed")
+                if kind == b"R" and body[:4] == _MD5:
+                    answer = b"md5" + _md5(_md5(f"{password}postgres".encode()) + body[4:]) + b"\0"
+                    connection.sendall(b"p" + struct.pack("!i", len(answer) + 4) + answer)
                 rows += [body[6:].decode()] if kind == b"D" else []
     return rows

@@ -1,4 +1,4 @@
-"""Stand-ins for the official images of Traefik, Python and PostgreSQL, with the real programs."""
+"""Stand-ins for the official images of Traefik, Python, PostgreSQL and Redis, with the real programs."""
 
 from __future__ import annotations
 
@@ -100,10 +100,21 @@ def _postgres(spec: LabSpec, image: Path, work: Path) -> None:
     write_image(image, ["17"], [root, more], {**start, "StopSignal": "SIGINT", "Volumes": {_DATA: {}}})
 
 
+def _redis(spec: LabSpec, image: Path, work: Path) -> None:
+    packages = ensure_packages(spec.cache, spec.system, Run(), more=("redis-server", "busybox-static"), base=False)
+    for package in packages.glob("*.deb"):
+        check_output(["dpkg-deb", "-x", package, work])
+    programs = {f"usr/bin/{name}": (work / "usr/bin" / name).resolve() for name in ("redis-server", "redis-cli")}
+    files = _layer({**programs, **_libraries(spec, work, programs.values())})
+    start = {"Cmd": ["redis-server"], "Env": ["PATH=/usr/bin:/bin"], "WorkingDir": "/data", "Volumes": {"/data": {}}}
+    write_image(image, ["8"], [busybox_root(next(packages.glob("busybox-static_*.deb"))), files], start)
+
+
 _RECIPES: dict[str, Callable[[LabSpec, Path, Path], None]] = {
     "traefik": _traefik,
     "python": _python,
     "postgres": _postgres,
+    "redis": _redis,
 }
 
 
