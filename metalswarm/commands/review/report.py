@@ -125,6 +125,9 @@ def _own(settings: Settings, host: Settings) -> dict[str, Any]:
     own["ssh"] = {key: value for key, value in host["access"].items() if key not in ("host", "address", "outer")}
     own["ssh"]["address"] = own["ssh"].pop("ssh_address", None)
     own["bmc"] = {key: value for key, value in (host["bmc"] or {}).items() if key != "host"}
+    if closed := host["features"].get("closed_ports"):  # every member has it, and most of it is derived
+        written = {key: closed[key] for key in ("containers", "admins", "members") if key in closed}
+        own["features"] = {**host["features"], "closed_ports": written if closed["enabled"] else {"enabled": False}}
     return own
 
 

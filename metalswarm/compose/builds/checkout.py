@@ -9,6 +9,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path, PurePath
 
+from metalswarm.paths import path_exists
+
 _SECONDS = 120
 
 
@@ -46,7 +48,7 @@ def read_checkout(directory: Path) -> Checkout:
     if _git(directory, "config", "-z", "--bool", "core.fileMode") != ["false"]:
         executable = {}
     folders = {str(parent) for path in {*map(os.path.dirname, tracked)} for parent in PurePath(path, "file").parents}
-    submodules = [f"{folder}/" for folder in folders - {"."} if (directory / folder / ".git").exists()]
+    submodules = [f"{folder}/" for folder in folders - {"."} if path_exists(directory / folder / ".git")]
     others = ("ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory")
     ignored = (top + path.rstrip("/") for top in ("", *submodules) for path in _git(directory / top, *others))
     return Checkout(frozenset(converted), executable, frozenset(ignored), tracked)
@@ -54,7 +56,7 @@ def read_checkout(directory: Path) -> Checkout:
 
 def _git(directory: Path, *arguments: str, given: bytes = b"") -> list[str]:
     if not shutil.which("git"):
-        if any((above / ".git").exists() for above in (directory, *directory.parents)):
+        if any(path_exists(above / ".git") for above in (directory, *directory.parents)):
             raise GitFailed("git is not installed")
         return []
     done = subprocess.run(

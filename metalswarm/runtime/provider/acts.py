@@ -16,6 +16,7 @@ MODULES = (
     "metalswarm.consul.leave",
     "metalswarm.consul.stack_tokens",
     "metalswarm.consul.state",
+    "metalswarm.deployment.image_volumes",
     "metalswarm.docker.config",
     "metalswarm.docker.engine",
     "metalswarm.features.host",

@@ -21,7 +21,6 @@ from metalswarm.commands.environments.sharing import (
     repairs_hosts,
     shared_repositories,
 )
-from metalswarm.commands.environments.stack_files import is_keeping_seed
 from metalswarm.commands.environments.states import Environment, environment_of, read_environments
 from metalswarm.errors import SettingsError
 from metalswarm.runtime.command.pulumi_cli import ask_pulumi
@@ -29,6 +28,7 @@ from metalswarm.runtime.command.saved_state import read_state
 from metalswarm.runtime.command.selected import RUN
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.spec import Fleet
+lazy from metalswarm.commands.environments.stack_files import is_keeping_seed  # it loads pydantic
 
 _GUARD_SECONDS = 120
 # All that the comparison may add to each preview and update of a running stack.
