@@ -170,7 +170,8 @@ class DockerStacksProvider(HostResource):
             lines.append(Line(f"missing images are sent to {', '.join(hosts)}, and built first if no host has them"))
         lines += (Line(f"Consul gets the present token of stack {name}") for name in olds.get("wrong_tokens") or ())
         process.preview.note_deployed(str(news["cluster"]), record, logins=record.has_other_logins(news))
-        for line in (*lines, *describe_handovers(record.plans, plans), *describe_unasked_images(record.plans, plans)):
+        unasked = describe_unasked_images(record.plans, {name: plans[name] for name in plans if name not in stopped})
+        for line in (*lines, *describe_handovers(record.plans, plans), *unasked):
             process.preview.note_line(line.about([str(news["cluster"])], f"{news['cluster']}: {line}"))
         return ("services",) if lines else ()
 
