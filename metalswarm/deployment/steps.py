@@ -25,6 +25,7 @@ from metalswarm.deployment.paused import await_recovery, find_paused, has_versio
 from metalswarm.deployment.plan import StackPlan, external_objects
 from metalswarm.deployment.prefetch import images_before_deployment
 from metalswarm.deployment.record import Scope
+from metalswarm.deployment.relabelling import await_labels
 from metalswarm.deployment.release import Progress, Release
 from metalswarm.deployment.threads import side_by_side
 from metalswarm.deployment.turn import Turn
@@ -220,6 +221,7 @@ class _StackSteps:
                 await_running_job(ctx, self._managers, entry)
         if release.name in steps.preparations:
             steps.preparations[release.name](ctx, self._cluster)
+        await_labels(ctx, self._cluster, self._managers, release, steps.before)
         release.progress = Progress.PREPARED
 
     def _make_way(self) -> None:

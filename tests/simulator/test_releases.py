@@ -9,6 +9,7 @@ import pytest
 
 from metalswarm.deployment import drift, steps
 from metalswarm.masking import keep_secrets
+from metalswarm.providers.docker_engine import DockerEngineProvider
 from tests.simulator import docker, test_guards
 from tests.simulator.site import MIGRATE, WEB, image_in, site
 from tests.simulator.test_guards import Start, User
@@ -228,9 +229,43 @@ def test_a_release_lets_a_host_go_first_whose_new_label_it_needs(user: User) -> 
     user.simulation.stacks["site"]["services"]["web"]["deploy"]["placement"] = {
         "constraints": ["node.labels.tier == other"]
     }
-    user.world.clock.random.seed(0)  # n1 restarts its engine before the release begins
     user.succeeds("label n1; daemon; up")
     assert {host.name for host, _ in user.world.containers(WEB)} == {"n1"}
+
+
+def release_ahead_of_its_label(user: User, edit: str, monkeypatch: pytest.MonkeyPatch) -> int:
+    """Let the release be ready before any host asks for its turn. Return the fewest replicas that have run."""
+    apply, act, counts = DockerEngineProvider.apply, user.world.swarm.act, set()
+
+    def begin_late(*given):
+        user.world.clock.spend(5)
+        return apply(*given)
+
+    def count() -> None:
+        act()
+        counts.add(len(running(user)))
+
+    monkeypatch.setattr(DockerEngineProvider, "apply", begin_late)
+    monkeypatch.setattr(user.world.swarm, "act", count)
+    user.play(edit)
+    user.simulation.stacks["site"]["services"]["web"]["deploy"]["placement"] = {
+        "constraints": ["node.labels.tier == other"]
+    }
+    user.succeeds("label n1; daemon; up")
+    assert [host.name for host, _ in user.world.containers(WEB)] == ["n1", "n1"]
+    return min(counts)
+
+
+@pytest.mark.parametrize("edit", ["version", "version; image a"])
+def test_a_release_that_starts_first_awaits_its_label_with_all_replicas(
+    user: User, edit: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    assert release_ahead_of_its_label(user, edit, monkeypatch) == 2
+
+
+def test_a_release_that_stops_first_gives_way_for_its_label(user: User, monkeypatch: pytest.MonkeyPatch) -> None:
+    release_ahead_of_its_label(user, "version; plain-updates", monkeypatch)
+    assert running(user) == ["app:2"] * 2
 
 
 @pytest.mark.parametrize("boundary", range(1, 8))

@@ -17,17 +17,19 @@ from metalswarm.wait import Pending, wait_until
 def joining_hosts(ctx: Context, cluster: str, manager: DockerApi) -> list[str]:
     """Return the hosts that this run still brings into the swarm. Until a node has its labels, it is drained."""
     there = {candidate.host for candidate in read_candidates(manager) if candidate.open}
-    return _expected(ctx, cluster, without=there)
+    return expected_hosts(ctx, cluster, without=there)
 
 
 def arriving_hosts(ctx: Context, cluster: str, manager: DockerApi) -> list[str]:
     """Return the hosts that this run still brings into the swarm, or makes managers."""
     managers = ctx.fleet.clusters[cluster].managers
     nodes = (node for node in read_candidates(manager) if node.open)
-    return _expected(ctx, cluster, {node.host for node in nodes if node.role == "manager" or node.host not in managers})
+    there = {node.host for node in nodes if node.role == "manager" or node.host not in managers}
+    return expected_hosts(ctx, cluster, without=there)
 
 
-def _expected(ctx: Context, cluster: str, without: Collection[str]) -> list[str]:
+def expected_hosts(ctx: Context, cluster: str, without: Collection[str]) -> list[str]:
+    """Return the active hosts whose nodes this run may still create or change."""
     return [
         host.name
         for host in ctx.fleet.members(cluster)

@@ -1,0 +1,89 @@
+"""A release waits for the labels and roles that its new placements need, and that this update gives to hosts.
+
+A service that starts first keeps its old tasks while the new one has no node. The hosts cannot be let go first then,
+because Swarm replaces a drained task with the new placement, which takes the service down.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
+
+from metalswarm.cluster.preview import names_in_short
+from metalswarm.compose.services.volumes import with_volumes
+from metalswarm.compose.syntax.constraints import facts_of, read_constraint
+from metalswarm.context import Context
+from metalswarm.deployment.objects import Entry, name_of
+from metalswarm.deployment.release import Release
+from metalswarm.docker.api import PASSING_ERRORS
+from metalswarm.locks import timeout
+from metalswarm.swarm.managers import Managers
+from metalswarm.swarm.spec import merged_labels
+from metalswarm.swarm.supervision.arrivals import expected_hosts
+from metalswarm.swarm.tasks.listing import read_candidates, service_of
+from metalswarm.swarm.tasks.placement import NodeCandidate
+from metalswarm.wait import Pending, wait_until
+
+__all__ = ["await_labels"]
+
+_Placements = tuple[Sequence[str], Sequence[str]]
+"""The running and the wanted constraints of a service."""
+
+
+def await_labels(ctx: Context, cluster: str, managers: Managers, release: Release, live: Sequence[Entry]) -> None:
+    """Wait while a new placement fits only hosts that have yet to be changed. Call it without the turn.
+
+    :param live: the services of the swarm, as the API lists them.
+    """
+    moving = [*_new_placements(release, live)]
+
+    def probe() -> bool | Pending:
+        with managers() as api:
+            nodes = read_candidates(api)
+        expected = expected_hosts(ctx, cluster, without=())
+        later = {node.host: _as_in_settings(ctx, node) for node in nodes if node.host in expected}
+        hosts = sorted({host for placements in moving for host in _needed_hosts(placements, nodes, later)})
+        return Pending.awaiting(f"the new labels or role of {names_in_short(hosts)}") if hosts else True
+
+    if moving:
+        wait_until(
+            "a node fits the new placement of each service",
+            probe,
+            deadline=ctx.run.deadline(timeout(ctx, cluster) * len(ctx.fleet.clusters[cluster].hosts)),
+            next_step="run `pulumi up` again, which continues",
+            passing=PASSING_ERRORS,
+        )
+
+
+def _new_placements(release: Release, live: Sequence[Entry]) -> Iterable[_Placements]:
+    for entry in live:
+        if (name := name_of(entry)) in release.waiting and release.starts_first(name):
+            placement = release.services[name]["deploy"].get("placement") or {}
+            running, wanted = map(with_volumes, (service_of(entry).constraints, placement.get("constraints") or ()))
+            if running != wanted:
+                yield running, wanted
+
+
+def _as_in_settings(ctx: Context, node: NodeCandidate) -> NodeCandidate:
+    spec = ctx.fleet.hosts[node.host]
+    return replace(node, role=facts_of(spec)["node.role"], labels=merged_labels(node.labels, spec.labels, spec.name))
+
+
+def _needed_hosts(
+    placements: _Placements, nodes: Sequence[NodeCandidate], later: Mapping[str, NodeCandidate]
+) -> list[str]:
+    """Return the hosts that a service has to wait for.
+
+    :param later: the nodes that this update may still change, as they will be, by host.
+    """
+    running, wanted = placements
+    if any(node.open and _meets(node, wanted) for node in nodes):
+        return []
+    # If the changes leave no node for the old tasks, the new ones have to be ready before.
+    if not any(_meets(later.get(node.host, node), running) for node in nodes):
+        return []
+    return [node.host for node in nodes if not _meets(node, wanted) and _meets(later.get(node.host, node), wanted)]
+
+
+def _meets(node: NodeCandidate, constraints: Iterable[str]) -> bool:
+    return all(node.meets(read_constraint(text)) for text in constraints)
