@@ -184,9 +184,12 @@ def _serves(node: Node) -> bool:
 
 
 def _timeout(ctx: Context) -> float:
-    """Return the seconds in which all hosts can be changed one after another, including installations."""
+    """Return the seconds in which all hosts can be changed one after another, including installations.
+
+    A host, or a release that goes before it, may wait for the move of a volume or for a replica that copies its data.
+    """
     limits = ctx.fleet.deadlines
     install = limits.boot + limits.ssh + limits.ready + limits.packages
     hooks = max((host.hook_seconds for host in ctx.fleet.hosts.values()), default=0.0)
-    each = install + limits.engine + limits.consul + 2 * limits.swarm + limits.drain + hooks
+    each = install + limits.engine + limits.consul + 2 * limits.swarm + limits.drain + limits.move + hooks
     return each * max(1, len(ctx.fleet.hosts))

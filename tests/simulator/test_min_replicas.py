@@ -329,9 +329,10 @@ def test_two_hosts_that_are_needed_do_not_wait_for_each_others_return(start, see
     assert user.world.clock.now - began < 3600
 
 
-def test_a_label_of_the_same_update_protects_the_copies(user):
+@pytest.mark.parametrize("seed", range(4))
+def test_a_label_of_the_same_update_protects_the_copies(user, seed):
     user.play("minimum 0; up; stall n2; stall n4")
-    user.world.clock.random.seed(3)  # n3 begins before the deployment
+    user.world.clock.random.seed(seed)
     errors = user.is_refused("minimum 2; reinstall n3; up")
     assert "one of its last copies on n3" in errors
 
