@@ -175,6 +175,26 @@ def test_no_invariant_breaks(steps, words):
     assert words in trace, trace
 
 
+@pytest.mark.parametrize(("choice", "words"), [(1, "moved here from n2"), (2, "the older copy on n3")])
+def test_a_complete_copy_outlives_its_deleted_source_in_a_swarm_from_release_0_3(choice, words):
+    steps = f"start small 121; release 0.3; up; avoid a; up kill=28; restore; prune-volume a; follow {choice}; status"
+    result = play(steps.split("; "))
+    last = "\n".join(result.trace).rpartition("the update is killed")[2]
+    assert result.violation is None, last
+    assert "compare the copies" in last
+    assert words in last, last
+
+
+def test_an_unfinished_copy_of_a_deleted_source_is_overwritten_only_with_consent_in_a_swarm_from_release_0_3():
+    steps = "start small 121; release 0.3; up; avoid a; up kill=21; restore; prune-volume a; up; follow 1; status"
+    result = play(steps.split("; "))
+    last = "\n".join(result.trace).rpartition("the update is killed")[2]
+    assert result.violation is None, last
+    assert "was deleted on n2, and has other data now" in last
+    assert "`limits.abandon: [n2/shop_data, n3/shop_data]`" in last
+    assert "status: good" in last
+
+
 def test_a_host_that_served_after_a_kill_serves_again_if_its_upgrade_cannot_begin():
     result = play(["start small 606", "fail upgrade @a", "patch web", "up", "up kill=8", "up"])
     last = "\n".join(result.trace).rpartition("the update is killed")[2]

@@ -229,7 +229,11 @@ class _BoundVolume(_Volume):
     def _home_has_other_data(self) -> bool:
         """True if the bound copy was deleted, and the volume has been filled again. The marker went with the copy."""
         copy = self._home_copy
-        return bool(self.binding.copy and copy and copy.filled and not copy.marker and not self._heirs)
+        return bool(self._was_marked and copy and copy.filled and not copy.marker and not self._heirs)
+
+    @property
+    def _was_marked(self) -> bool:
+        return bool(self.binding.copy or _unfinished_targets(self.known, self.census))
 
     def _rivals(self) -> set[str]:
         """Return the other hosts with a copy that the services of this volume may have written."""
@@ -286,7 +290,7 @@ class _BoundVolume(_Volume):
 
     def _was_never_written(self) -> bool:
         """Return True if an empty home is no loss. Release 0.3 left the creation of a volume to its first container."""
-        if self.binding.copy or self._home_has_stale_copy():
+        if self._was_marked or self._home_has_stale_copy():
             return False
         may_have_been_erased = self.known.rejoined or self._home in self.known.history
         return self._home_copy is not None or not may_have_been_erased
@@ -363,7 +367,21 @@ def _survivors(known: Evidence, census: Census) -> dict[str, Copy]:
     own = census.usable(known.volume, binding.host) if binding else None
     if binding is None or own is None or own.marker:
         return {}
-    return {copy.host: copy for copy in older_copies(census, known.volume) if copy.comes_from(binding.copy)}
+    marked = (copy for copy in older_copies(census, known.volume) if copy.marker)
+    # Release 0.3 had no IDs. Each marked copy is later than such a binding, and a move marks its source first.
+    return {copy.host: copy for copy in marked if not binding.copy or copy.comes_from(binding.copy)}
+
+
+def _unfinished_targets(known: Evidence, census: Census) -> list[str]:
+    """Return the hosts to which a later release has begun to copy a volume whose binding is from release 0.3.
+
+    Such a move has marked its source, although a swarm from a backup knows no ID.
+    """
+    binding = known.binding
+    if binding is None or binding.copy:
+        return []
+    begun = (copy for copy in census.copies(known.volume, Kind.INCOMING) if copy.has_marker_file and not copy.marker)
+    return [copy.host for copy in begun if copy.filled and copy.host != binding.host]
 
 
 def _fall_back(known: Evidence, census: Census, limits: Limits) -> Found | Doubt | None:
@@ -444,11 +462,12 @@ def _recreated(known: Evidence, census: Census, home: str, candidates: Collectio
     """Return the doubt about a volume that was deleted on its host, and has other data there now."""
     name, rivals = known.volume, [host for host in candidates if host != home]
     older = [] if rivals else older_copies(census, name)
+    holders = sorted({*candidates, *_unfinished_targets(known, census)})
     choices = (
         *_keep_choices(name, _eligible(known, census, rivals), candidates),
         *fall_back_choices(name, older, [home]),
         Choice(
-            f"continue with the present data on {home} instead, or after a restore by hand", entries(candidates, [name])
+            f"continue with the present data on {home} instead, or after a restore by hand", entries(holders, [name])
         ),
     )
     copies = (*(_candidate_copy(known, census, host) or Copy(host, name) for host in candidates), *older)

@@ -96,6 +96,7 @@ class Copy:
 
     :ivar filled: the directory is not empty, or it stands for the bind mounts of a pinned service.
     :ivar marker: None if the copy was made by Docker, by hand, or by release 0.3.
+    :ivar has_marker_file: even if that names no ID, as during a move. Release 0.3 wrote no such file.
     """
 
     host: str
@@ -103,6 +104,7 @@ class Copy:
     directory: str = DATA
     filled: bool = True
     marker: Marker | None = None
+    has_marker_file: bool = field(default=False, compare=False)
 
     @property
     def kind(self) -> Kind:

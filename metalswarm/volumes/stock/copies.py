@@ -116,7 +116,7 @@ def _copy(host: str, line: str) -> Copy | None:
     except TypeError, ValueError:
         marker = Marker()
     has_data = bool(filled or (is_pin(volume) and marker.lineage))
-    return Copy(host, volume, directory, has_data, marker if marker.lineage else None)
+    return Copy(host, volume, directory, has_data, marker if marker.lineage else None, has_marker_file=bool(text))
 
 
 def list_anonymous(ssh: Ssh) -> list[Anonymous]:
