@@ -38,7 +38,7 @@ def first_stack(lab: Lab, folder: Path, pulumi: Path) -> LabStack:
     known = load_fleet(only_hosts, root=folder, owner="metalswarm/dev")
     stack.fleet = first_fleet(["inventory.yaml"], [known.facts(name) for name in names], "blue")
     stack.fleet["consul"] = fleet_document(lab)["consul"]
-    stack.fleet["docker"]["daemon"]["registry-mirrors"] = [lab.spec.mirror_url]
+    stack.fleet["docker"] = {"daemon": {"registry-mirrors": [lab.spec.mirror_url]}}
     return stack
 
 
