@@ -19,7 +19,7 @@ _TYPO = 0.85
 def check_services(checked: CheckedCluster) -> Iterable[str]:
     check_backup_names(checked.cluster, {stack.name: stack.normal for stack in checked.stacks}, checked.problems)
     backups = checked.cluster.backup.volumes
-    if backups is None:
+    if backups is None or checked.problems.lines:  # the gaps need valid values
         return ()
     return [stack.source.masked(gap.note) for stack in checked.stacks for gap in _gaps(stack, backups.excluded)]
 
