@@ -103,6 +103,8 @@ a database cluster with a volume for each task:
           endpoint_mode: dnsrr
           placement: {max_replicas_per_node: 1, preferences: [{spread: node.labels.rack}]}
     volumes: {data: {name: "etcd-{{.Task.Slot}}"}}
+  notes:
+  - "no backup of volume etcd-{{.Task.Slot}} of service a_etcd: it is not bound to a host (several replicas). If it needs none, add `a_etcd:/data` to `backup.volumes.exclude`"
 
 anchors for what services share:
   file: |
@@ -137,6 +139,8 @@ data on a file server:
   file: |
     services: {files: {image: nextcloud, volumes: ["data:/var/www/html", {type: tmpfs, target: /tmp}], ports: [8082:80]}}
     volumes: {data: {driver_opts: {type: cifs, o: "username=ops,password=secret", device: //nas/data}}}
+  notes:
+  - "no backup of volume a_data of service a_files: it has mount options or another driver. If it needs none, add `a_data` to `backup.volumes.exclude`"
 
 a service on one host by its name:
   file: |

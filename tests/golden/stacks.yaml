@@ -49,7 +49,7 @@ edits:
     edit: {shop: {services: {db: {image: "postgres:17", volumes: null, deploy: {update_config: {order: start-first}}}}}}
     lines:
     - volume shop_data is no longer used; the hosts keep its data
-    - tasks of service shop_db are replaced, 1 at a time (deploy.update_config.order, image postgres:16 to postgres:17, volumes)
+    - tasks of service shop_db are replaced, 1 at a time (deploy.rollback_config, deploy.update_config, deploy.update_config.order, image postgres:16 to postgres:17, volumes)
 
   all tasks at once:
     edit: {shop: {services: {web: {image: "shop:1.5", deploy: {update_config: {parallelism: 0}}}}}}

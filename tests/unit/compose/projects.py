@@ -15,6 +15,11 @@ from tests.unit.small_fleet import document, small_fleet
 
 SEED = b"s" * 32
 SECRET = "correct-horse"
+SAFE_UPDATES = {
+    "update_config": {"delay": "2s", "monitor": "10s", "failure_action": "rollback", "order": "start-first"},
+    "rollback_config": {"order": "start-first"},
+}
+"""What `deploy` has by default in a service with one task and no data."""
 
 Files = str | Mapping[str, str]
 """Text of `compose.yaml`, or texts by path."""

@@ -73,7 +73,8 @@ def test_the_preview_names_the_build(tmp_path: Path, first: Prepared) -> None:
     later = built(tmp_path, {"app.py": "2\n"}, builder="cluster")
     update = StacksUpdate(first.plan(SEED), later.plan(SEED))
     assert [*update.additions()] == [
-        f"image {image(later)} is built on a host and sent to the hosts, unless it is there already"
+        f"image {image(later)} is built on a host and sent to the hosts, unless it is there already",
+        f"tasks of service shop_web are replaced, 1 at a time (image {image(first)} to {image(later)})",
     ]
 
 

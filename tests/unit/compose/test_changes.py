@@ -19,11 +19,13 @@ from tests.unit.small_fleet import document, small_fleet
 TABLE = yaml.safe_load((Path(__file__).parents[2] / "golden/stacks.yaml").read_text(encoding="utf-8"))
 
 
-def prepared(root: Path, stacks, *, docker: bool = True):
+def prepared(root: Path, stacks, *, docker: bool = True, exclude: tuple[str, ...] = ("shop_media",)):
     (root / "key.txt").write_text("hunter2")
     (root / "page.html").write_text("<h1>Shop</h1>")
     wanted = document()
     wanted["clusters"]["blue"]["stacks"] = {name: f"{name}.yml" for name in stacks}
+    if exclude:
+        wanted["clusters"]["blue"]["backup"] = {"volumes": {"exclude": [*exclude]}}
     for name, text in stacks.items():
         (root / f"{name}.yml").write_text(yaml.safe_dump(text))
     return prepare_stacks(small_fleet(root, wanted), "blue", root, {}, normalise=normalise_here if docker else None)
@@ -46,6 +48,14 @@ def test_an_edit_and_its_lines(tmp_path, name) -> None:
 def test_a_new_cluster_starts_its_services(tmp_path) -> None:
     shown = "services monitoring_agent, shop_db, shop_web start"
     assert lines(None, prepared(tmp_path, TABLE["stacks"])) == [shown]
+
+
+@with_docker
+def test_a_volume_without_a_backup_is_named_until_it_is_excluded(tmp_path) -> None:
+    unset = prepared(tmp_path, TABLE["stacks"], exclude=())
+    (line,) = lines(unset, unset)
+    assert line.startswith("no backup of volume shop_media of service shop_web")
+    assert lines(unset, prepared(tmp_path, TABLE["stacks"])) == []
 
 
 @with_docker

@@ -112,7 +112,8 @@ def test_the_example_of_postgres_can_be_included_without_a_warning(tmp_path, com
     (tmp_path / ".env").touch()
     stack = {"compose": True, "build": True, "secrets": {"DB_PASSWORD": "db"}}
     text = "include: [postgres/compose.yaml]"
-    prepared = prepare(tmp_path, consul=["postgres"], text=text, stack=stack, managers=["n1", "n2", "n3"])
+    cluster = {"managers": ["n1", "n2", "n3"], "backup": {"volumes": {"exclude": ["shop_postgres"]}}}
+    prepared = prepare(tmp_path, consul=["postgres"], text=text, stack=stack, **cluster)
     services = deployed(prepared).document["services"]
     assert [name for name, service in services.items() if "secrets" in service] == ["postgres"]
     assert services["postgres"]["environment"]["PATRONI_NAME"] == "{{.Node.Hostname}}"

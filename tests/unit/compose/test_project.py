@@ -13,7 +13,7 @@ from metalswarm.cli.validate import app
 from metalswarm.compose import reading
 from metalswarm.compose.deployment import deployment_of, shown_document
 from metalswarm.compose.previews.changes import StacksUpdate
-from tests.unit.compose.projects import SECRET, SEED, db, prepare, refusals, services
+from tests.unit.compose.projects import SAFE_UPDATES, SECRET, SEED, db, prepare, refusals, services
 from tests.unit.settings.test_validate_compose_files import SETTINGS
 
 pytestmark = pytest.mark.usefixtures("compose_bin")
@@ -177,7 +177,7 @@ def test_validate_prints_the_document_without_secrets(tmp_path: Path) -> None:
     assert "shop: Swarm builds no images" in done.stderr
     shown = yaml.safe_load(done.stdout)["services"]["db"]
     assert shown["environment"] == {"A": "db://${WORD}@geheim", "B": "${PASSWORD}"}
-    assert shown["deploy"] == {"resources": {"limits": {"memory": "1073741824"}}}
+    assert shown["deploy"] == {"resources": {"limits": {"memory": "1073741824"}}, **SAFE_UPDATES}
 
 
 @pytest.mark.parametrize(

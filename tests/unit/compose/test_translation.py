@@ -8,7 +8,7 @@ import pytest
 
 from metalswarm.compose.deployment import deployment_of
 from metalswarm.compose.services.volumes import consumers_in
-from tests.unit.compose.projects import SEED, db, prepare, refusals, services
+from tests.unit.compose.projects import SAFE_UPDATES, SEED, db, prepare, refusals, services
 
 pytestmark = pytest.mark.usefixtures("compose_bin")
 
@@ -57,6 +57,7 @@ def test_keys_that_only_compose_has_are_translated_or_named(tmp_path: Path) -> N
     assert services(found)["db"]["deploy"] == {
         "resources": {"limits": {"pids": 150}},
         "placement": {"constraints": ["node.platform.arch == x86_64"]},
+        **SAFE_UPDATES,
     }
     assert found.plan(SEED)["shop"]["networks"]["shop_default"]["driver"] == "overlay"
     assert found.notes == ("shop: Swarm ignores pull_policy (db)",)
@@ -74,17 +75,19 @@ def test_keys_that_only_compose_has_are_translated_or_named(tmp_path: Path) -> N
                         "limits": {"cpus": "0.1", "memory": "1073741824"},
                         "reservations": {"memory": "8388608"},
                     },
+                    **SAFE_UPDATES,
+                    "update_config": {**SAFE_UPDATES["update_config"], "delay": "10s"},
                 }
             },
         ),
-        ("cpu_quota: 50000, pids_limit: -1", {"deploy": {"resources": {"limits": {"cpus": "0.5"}}}}),
+        ("cpu_quota: 50000, pids_limit: -1", {"deploy": {"resources": {"limits": {"cpus": "0.5"}}, **SAFE_UPDATES}}),
         ("entrypoint: [], command: [run, it]", {"entrypoint": ["run", "it"], "command": None}),
         ("restart: 'on-failure:3'", {"restart": "on-failure:3"}),
         (
             "deploy: {restart_policy: {condition: none}}",
             {"deploy": {"mode": "replicated-job", "restart_policy": {"condition": "none"}}},
         ),
-        ("restart: 'no', expose: [1]", {"deploy": None}),
+        ("restart: 'no', expose: [1]", {"deploy": SAFE_UPDATES}),
         ("extra_hosts: ['six:::1', 'four:192.0.2.1']", {"extra_hosts": ["four:192.0.2.1", "six:::1"]}),
         ("ulimits: {core: {soft: 0, hard: 1}}", {"ulimits": {"core": {"soft": 0, "hard": 1}}}),
         ("network_mode: host, ports: ['80:80'], hostname: a", {"networks": {"host": None}, "ports": None}),
@@ -111,7 +114,7 @@ def test_a_key_gets_the_form_of_swarm(tmp_path: Path, keys: str, translated) -> 
 def test_a_one_shot_service_is_a_job(tmp_path: Path) -> None:
     found = prepare(tmp_path, ONE_SHOT, compose=True)
     assert services(found)["migrate"]["deploy"] == {"mode": "replicated-job", "restart_policy": {"condition": "none"}}
-    assert "deploy" not in services(found)["web"]
+    assert services(found)["web"]["deploy"] == SAFE_UPDATES
     assert not [note for note in found.notes if "migrate" in note or "depends_on" in note]
     (guess,) = prepare(tmp_path, db("restart: 'no'"), compose=True).notes
     assert guess.startswith("shop: db is a job that runs once per deployment")
@@ -122,7 +125,7 @@ def test_a_job_is_retried_while_the_services_that_it_needs_start(tmp_path: Path)
         prepare(tmp_path, db("restart: 'no'") + "  seed: {image: a, restart: 'no', depends_on: [db]}", compose=True)
     )
     assert found["seed"]["deploy"]["restart_policy"] == {"condition": "on-failure", "delay": "10s", "max_attempts": 10}
-    assert "deploy" not in found["db"]
+    assert found["db"]["deploy"] == SAFE_UPDATES
 
 
 def test_a_service_that_may_be_a_worker_or_a_job_is_named(tmp_path: Path) -> None:
@@ -161,7 +164,10 @@ def test_a_service_stays_with_a_path_of_its_host_unless_that_is_shared(tmp_path:
     (note,) = found.notes
     assert "db stays on its first host, which must have the directory of its bind mount /srv/pg" in note
     shared = prepare(tmp_path, db(f"{mount}, deploy: {{labels: {{metalswarm.pinned: 'false'}}}}"), compose=True)
-    assert (next(consumers_in("shop", shared.normal["shop"])).written, shared.notes) == ((), ())
+    assert next(consumers_in("shop", shared.normal["shop"])).written == ()
+    (gap,) = shared.notes
+    assert gap.startswith("no backup of bind mount /srv/pg of service shop_db")
+    assert prepare(tmp_path, {}, {"backup": {"volumes": {"exclude": ["/srv/pg"]}}}, compose=True).notes == ()
     two = prepare(tmp_path, db(mount) + "  backup: {image: a, volumes: ['/srv/pg:/pg:ro']}", compose=True)
     assert [service.volumes for service in consumers_in("shop", two.normal["shop"])] == [("shop_db.pinned",)] * 2
 

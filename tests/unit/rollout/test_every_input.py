@@ -104,6 +104,8 @@ LEFT_OUT = {
     *("managers", "workers", "consul_servers", "container_managers"),
     *("is_manager", "is_consul_server", "is_container_manager"),
 }
+# Settings whose text must have a form that its type does not tell.
+FORMED = {"limits.renew": ("abandon/n4/shop_data@2",)}
 
 
 def settings_of(fleet: Fleet) -> dict[str, Any]:
@@ -136,7 +138,8 @@ def test_no_setting_changes_silently(edits, monkeypatch) -> None:
         for each in fields(now):
             if each.name in LEFT_OUT - ({"name"} if part == "cluster" else set()):
                 continue
-            edited = replace(now, **{each.name: other(getattr(now, each.name), hints[each.name])})
+            value = FORMED.get(f"{part}.{each.name}") or other(getattr(now, each.name), hints[each.name])
+            edited = replace(now, **{each.name: value})
             try:
                 if not preview_of(old, with_part(old, part, edited)).lines:
                     silent.append(f"{part}.{each.name}")
