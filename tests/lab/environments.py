@@ -24,7 +24,7 @@ from tests.lab.fleets import reinstall_all
 from tests.lab.labs import small_lab
 from tests.lab.stand_ins import offer_images
 from tests.lab.terminal import Terminal
-from tests.lab.test_installed import YES, environment, take_consul_from
+from tests.lab.test_installed import YES, environment, use_mirror
 from tests.unit.docs.markdown import Document
 from tests.unit.docs.test_environments import PAGE, write_block
 
@@ -76,11 +76,10 @@ class Reader:
         yield "", output
 
     def _write(self, block: str) -> None:
-        block = block.replace("daemon: {", f'daemon: {{registry-mirrors: ["{self.lab.spec.mirror_url}"], ')
         for number, host in enumerate(self.lab.spec.machines, 11):
             block = block.replace(f"10.77.0.{number}", str(host.address)).replace(f"10.9.0.{number}", str(host.bmc))
         if (file := write_block(self.folder, block)).name == "common.yaml":
-            take_consul_from(self.lab, file)
+            use_mirror(self.lab, file)
 
     def type(self, line: str) -> str:
         """Type a command that succeeds. An update or a destroy must do what its preview has named."""

@@ -7,6 +7,7 @@ import os
 import re
 import shutil
 import subprocess
+import textwrap
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
@@ -77,15 +78,18 @@ def environment(home: Path, pulumi: Path) -> dict[str, str]:
     return {**kept, **caches, **homes, "PATH": ":".join([str(pulumi.parent), *path])}
 
 
-def take_consul_from(lab: Lab, settings: Path) -> None:
-    """Name the lab's Consul, because the hosts have no internet."""
+def use_mirror(lab: Lab, settings: Path) -> None:
+    """Name the lab's Consul and registry in a stack file or an included file, because the hosts have no internet."""
     url = f"{lab.spec.mirror_url}/consul/{CONSUL_VERSION}/consul"
     file = lab.spec.directory / "mirror" / "www" / url.removeprefix(f"{lab.spec.mirror_url}/")
     digest = file.with_name("consul.sha256").read_text().split()[0]
-    key = "  metalswarm:fleet:\n"
-    consul = f"    consul: {{version: {CONSUL_VERSION}, url: '{url}', sha256: '{digest}'}}\n"
-    assert key in settings.read_text()
-    settings.write_text(settings.read_text().replace(key, key + consul))
+    consul = f"consul: {{version: {CONSUL_VERSION}, url: '{url}', sha256: '{digest}'}}\n"
+    keys = f"{consul}docker: {{daemon: {{registry-mirrors: ['{lab.spec.mirror_url}']}}}}\n"
+    text, fleet = settings.read_text(), "  metalswarm:fleet:\n"
+    if consul not in text:
+        settings.write_text(
+            text.replace(fleet, fleet + textwrap.indent(keys, "    ")) if fleet in text else text + keys
+        )
 
 
 def logins(lab: Lab) -> list[int]:
@@ -121,7 +125,7 @@ def test_an_empty_folder_becomes_a_swarm(source: Callable[[Path], list[str]], ho
             named = " ".join(f"{machine.name}={machine.address},bmc={machine.bmc}" for machine in machines)
             login = {"BMC user": lab.bmc_login.user, "BMC password:": lab.bmc_login.password}
             terminal.type(f"metalswarm init {named} --cluster blue --setup", login)
-            take_consul_from(lab, folder / "Pulumi.prod.yaml")
+            use_mirror(lab, folder / "Pulumi.prod.yaml")
             terminal.type(". ./.envrc")
             terminal.type("pulumi up", YES)
             terminal.type("metalswarm status")

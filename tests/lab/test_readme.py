@@ -16,7 +16,7 @@ from tests.lab.floating import add_floating
 from tests.lab.labs import small_lab, ssh
 from tests.lab.stack import LabStack
 from tests.lab.terminal import Terminal
-from tests.lab.test_installed import YES, documented, environment, take_consul_from
+from tests.lab.test_installed import YES, documented, environment, use_mirror
 from tests.unit.docs.markdown import Document
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
@@ -51,7 +51,7 @@ def test_three_commands_make_a_swarm(pulumi_bin: Path, tmp_path: Path) -> None:
         assert [path.name for path in folder.iterdir()] == [".venv"]
 
         assert "blue: managers n1, n2, n3" in terminal.type(init)
-        take_consul_from(lab, folder / "Pulumi.prod.yaml")
+        use_mirror(lab, folder / "Pulumi.prod.yaml")
         terminal.type(load)
         terminal.type(up, YES)
         terminal.type("metalswarm status")

@@ -30,7 +30,7 @@ from tests.lab.labs import ssh
 from tests.lab.quick_start import offer_web_server
 from tests.lab.stand_ins import offer_images
 from tests.lab.terminal import Terminal
-from tests.lab.test_installed import YES, environment, take_consul_from
+from tests.lab.test_installed import YES, environment, use_mirror
 from tests.unit.docs.edits import apply
 from tests.unit.docs.markdown import CHECKOUT, Block, Document
 
@@ -113,7 +113,11 @@ class Reader:
             log.write(f"$ {shown}\n")
 
     def _edit(self, file: Path, diff: str) -> None:
-        file.write_text(apply(file.read_text(), diff))
+        """The guide leaves out the host keys that `init` has stored, so each host's line in the diff gets its key."""
+        text = file.read_text()
+        for host, key in re.findall(r"(\w+: \{address: [^}\n]*?)(, host_key: [^,}\n]+)", text):
+            diff = diff.replace(host, host + key)
+        file.write_text(apply(text, diff))
 
     def _write_site(self, block: Block) -> None:
         text, compose = block.text, yaml.safe_load(block.text)
@@ -150,10 +154,8 @@ class Reader:
         (self.home / ".curlrc").write_text(options)
 
     def _replace_the_internet(self, settings: Path) -> None:
-        take_consul_from(self.lab, settings)
-        text, mirror = settings.read_text(), f'registry-mirrors: ["{self.lab.spec.mirror_url}"], '
-        if mirror not in text:
-            text = text.replace("daemon: {", f"daemon: {{{mirror}")
+        use_mirror(self.lab, settings)
+        text = settings.read_text()
         server = f"https: {{{json.dumps(self.pebble.settings)[1:-1]}, email:"
         text, found = re.subn(r"https: \{.*email:", lambda _: server, text)
         assert found == 1, text

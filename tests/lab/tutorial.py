@@ -20,7 +20,7 @@ from tests.lab.fleets import reinstall_all
 from tests.lab.labs import small_lab, ssh
 from tests.lab.stand_ins import offer_images
 from tests.lab.terminal import Terminal
-from tests.lab.test_installed import YES, environment, take_consul_from
+from tests.lab.test_installed import YES, environment, use_mirror
 from tests.unit.docs.edits import apply
 from tests.unit.docs.markdown import CHECKOUT, Document
 from tests.webhook import Webhook
@@ -59,8 +59,7 @@ class Reader:
     def deploy(self) -> None:
         self.follow("Create the project")
         self.follow("Add the application")
-        take_consul_from(self.lab, self.folder / "Pulumi.prod.yaml")
-        self.edit("Pulumi.prod.yaml", "daemon: {", f'daemon: {{registry-mirrors: ["{self.lab.spec.mirror_url}"], ')
+        use_mirror(self.lab, self.folder / "Pulumi.prod.yaml")
         self.edit("Pulumi.prod.yaml", "https: {", f"https: {{{json.dumps(self.pebble.settings)[1:-1]}, ")
         self.follow("Deploy")
 
