@@ -15,12 +15,13 @@ from metalswarm.cluster.fleet_plan import FleetPlan
 from metalswarm.cluster.quorum import abandons_data
 from metalswarm.compose.normal_form import has_docker, normalise_here
 from metalswarm.compose.output_cache import OutputCache
-from metalswarm.compose.prepare import prepare_stacks
+from metalswarm.compose.prepare import Prepared, prepare_stacks
 from metalswarm.compose.syntax.names import secret_name
 from metalswarm.errors import SettingsError
 from metalswarm.features.backups.login import check_logins
 from metalswarm.features.timer_inputs import has_schedules, with_timers
 from metalswarm.runtime.command.cli_process import may_update
+from metalswarm.runtime.command.selected import for_stack
 from metalswarm.runtime.program.emptied import hosts_registered
 from metalswarm.settings.codec import encode
 from metalswarm.settings.secrets.credentials import Credentials, secret_names
@@ -131,17 +132,28 @@ class StackSecrets(dict[str, tuple[str, str]]):
     def read(cls, fleet: Fleet, cluster: ClusterSpec, credentials: Credentials) -> StackSecrets:
         values, seed = read_values(cluster, credentials), credentials.seed()
         found = cls({name: (secret_name(name, value.encode(), seed), value) for name, value in values.items()})
-        outputs = OutputCache(seed)
-        # A machine without the command leaves the check of the files to a manager.
-        normalise = partial(normalise_here, outputs=outputs) if has_docker() else None
-        prepared = prepare_stacks(fleet, cluster.id, Path.cwd(), values, normalise=normalise, outputs=outputs)
-        if may_update():
-            prepared.refuse_harms()
+        prepared = _prepare(fleet, cluster, values, OutputCache(seed))
         found.stacks, found.plan = prepared.digests(seed), prepared.plan(seed)
         found.notes = prepared.notes
         found.has_schedules = any(map(has_schedules, prepared.sources))
         found.logins = digest_logins(fleet.registries, credentials)
         return found
+
+
+def _prepare(fleet: Fleet, cluster: ClusterSpec, values: Mapping[str, str], outputs: OutputCache) -> Prepared:
+    """Read the Docker stacks. A refresh and a destroy keep the stored inputs, so no problem of the files stops them."""
+    # A machine without the command leaves the check of the files to a manager.
+    normalise = partial(normalise_here, outputs=outputs) if has_docker() else None
+    try:
+        prepared = prepare_stacks(fleet, cluster.id, Path.cwd(), values, normalise=normalise, outputs=outputs)
+        prepared.refuse_harms()
+    except SettingsError:
+        if may_update():
+            raise
+        warning = "an update would refuse the Docker stacks\n  next: run `metalswarm validate`, which names the edits"
+        pulumi.log.warn(for_stack(warning, pulumi.get_stack()))
+        return Prepared()
+    return prepared
 
 
 def stacks_inputs(cluster: ClusterSpec, fleet: Fleet, secrets: Secrets) -> dict[str, Any]:
