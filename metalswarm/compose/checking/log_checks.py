@@ -17,7 +17,7 @@ def check_log_options(service: CheckedService, fleet: Fleet) -> None:
     if options and not logging.get("driver") and any(_has_built_in_driver(fleet, host) for host in service.fitting):
         what = f"has {', '.join(options)}, which the default log driver `local` refuses"
         allowed = "`docker.daemon.log-driver: json-file` in the stack file, or `driver: json-file` for a new service"
-        service.refuse(("logging", "options"), what, allowed)
+        service.refuse_update(("logging", "options"), what, allowed)
 
 
 def _has_built_in_driver(fleet: Fleet, name: str) -> bool:

@@ -24,7 +24,7 @@ def check_services(checked: CheckedCluster) -> Iterable[str]:
     for service, port in found:
         unlisted = [host for host in port.hosts if host not in firewalls or not firewalls[host].entries(port.port)]
         if unlisted and (miss := _find_miss(port, rules, ports)):
-            service.refuse(("ports",), *_refusal(checked.fleet, port, unlisted, *miss))
+            service.refuse_update(("ports",), *_refusal(checked.fleet, port, unlisted, *miss))
     return ()
 
 

@@ -12,7 +12,7 @@ from metalswarm.compose.deployment import deployment_of
 from metalswarm.compose.prepare import Prepared
 from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.deployment.start_interval import with_supported_start_intervals
-from tests.unit.compose.projects import SEED, prepare, refusals, services
+from tests.unit.compose.projects import SEED, prepare, services
 from tests.unit.compose.test_uploads import CLUSTER, application
 
 pytestmark = pytest.mark.usefixtures("compose_bin")
@@ -113,7 +113,9 @@ def test_log_options_that_the_default_driver_lacks_are_refused(tmp_path: Path) -
     def logging(keys: str) -> str:
         return f"services: {{web: {{image: app, logging: {{{keys}}}}}}}"
 
-    (refusal,) = refusals(tmp_path, logging("options: {tag: shop, max-size: 1m}"))
+    (refusal,) = prepare(tmp_path, logging("options: {tag: shop, max-size: 1m}")).harms
     assert "has tag, which the default log driver `local` refuses" in refusal
     for keys in ("options: {max-size: 1m, mode: non-blocking}", "driver: json-file, options: {tag: shop}"):
-        assert services(prepare(tmp_path, logging(keys)))["web"]["logging"]["options"]
+        prepared = prepare(tmp_path, logging(keys))
+        assert services(prepared)["web"]["logging"]["options"]
+        assert not prepared.harms

@@ -35,7 +35,7 @@ def refusals(fleet, **services):
     problems = Problems()
     source = Source("shop", {"shop.yml": json.dumps({"services": services})})
     check_stacks(fleet, "blue", [source], {"shop": {"services": services}}, problems)
-    return [line for line in problems.lines if "firewall" in line]
+    return [line for line in problems.harms.lines if "firewall" in line]
 
 
 def preview(old, new, last, now):
