@@ -302,7 +302,8 @@ def load_fleet(
     # If an inventory is unreadable, each reference to its hosts would add a useless problem.
     if inventory.complete and inventory.files:
         check(intent, inventory, problems)
-        _check_unused_firewalls(intent, problems)
+        if warnings is not None:
+            _check_unused_firewalls(intent, problems)
     problems.raise_if_any()
     fleet = _with_roles(resolve(intent, inventory, owner, unencrypted), problems)
     if warnings is not None:

@@ -1,6 +1,7 @@
 """The firewall's rules, compared with the ports that services publish."""
 
 import json
+from functools import partial
 
 import pytest
 
@@ -10,8 +11,9 @@ from metalswarm.compose.previews.plan import plan_stack
 from metalswarm.compose.source import Source
 from metalswarm.errors import SettingsError
 from metalswarm.features.firewall.plan import FEATURE
+from metalswarm.settings.load import load_fleet
 from metalswarm.settings.problems import Problems
-from tests.unit.small_fleet import document, small_fleet
+from tests.unit.small_fleet import OWNER, document, small_fleet
 
 SOURCE = Source("shop", {})
 ADMINS = {5432: "admins"}
@@ -93,15 +95,18 @@ def test_the_preview_says_who_reaches_a_port_when_it_or_the_rules_change(tmp_pat
         (("stack", "core"), ""),
     ],
 )
-def test_a_firewall_that_applies_to_no_host_is_refused(tmp_path, levels, said):
+def test_a_firewall_that_applies_to_no_host_stops_only_an_update(tmp_path, levels, said):
     wanted = document()
     wanted["pools"] = {"core": {"cluster": "blue", "hosts": ["n1"]}, "web": {"cluster": "blue", "hosts": ["n2"]}}
     places = {"stack": wanted, "cluster": wanted["clusters"]["blue"], **wanted["pools"]}
     for level in levels:
         places[level]["firewall"] = {"admins": ["10.77.9.1"]}
+    # As `status`, `heal`, a refresh and a destroy read the settings.
+    assert all("firewall" in host.features for host in small_fleet(tmp_path, wanted).hosts.values())
+    for_update = partial(load_fleet, wanted, root=tmp_path, owner=OWNER, warnings=[])
     if not said:
-        assert all("firewall" in host.features for host in small_fleet(tmp_path, wanted).hosts.values())
+        for_update()
         return
     with pytest.raises(SettingsError, match="firewall: applies to no host") as refused:
-        small_fleet(tmp_path, wanted)
+        for_update()
     assert said in refused.value.next_step
