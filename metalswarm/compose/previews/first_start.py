@@ -13,6 +13,9 @@ from typing import Any
 LOGIN_FILES = "login_files"
 """Key of a stack's plan. By service, it has a digest of each secret and config that holds such a password."""
 
+WITHOUT_TARGET = "without_target"
+"""Key of a stack's plan. By service, it has the digests of its secrets without the default target that Compose adds."""
+
 _Settings = Mapping[str, Any]
 
 
@@ -49,6 +52,16 @@ def password_files(service: _Settings) -> Iterator[tuple[str, str]]:
         for used in service.get(kind) or ():
             if posixpath.join(directory, used.get("target") or used["source"]) in paths:
                 yield kind, used["source"]
+
+
+def in_same_form(service: str, last: _Settings, now: _Settings) -> _Settings:
+    """Return the last settings of a service, with the new digest of each secret that has only got its default target.
+
+    :param last, now: plans of its stack.
+    """
+    was, will = last["services"][service], now["services"][service]
+    shortened = now.get(WITHOUT_TARGET, {}).get(service, {})
+    return {**was, **{key: will[key] for key, digest in shortened.items() if was.get(key) == digest}}
 
 
 def _database_of(service: _Settings) -> _Database | None:
@@ -101,7 +114,7 @@ def _changes(cluster: str, last: _Settings, now: _Settings) -> Iterator[_NewPass
             continue
         old_files, files = (plan.get(LOGIN_FILES, {}).get(name, {}) for plan in (last, now))
         # A service's own digest of a file also covers the way in which it is mounted. Earlier releases have only that.
-        was = {**before, **old_files}
+        was = {**in_same_form(name, last, now), **old_files}
         will = {**settings, **{key: files[key] for key in files.keys() & old_files.keys()}}
         variables = (f"environment.{variable}{end}" for variable in database.variables for end in ("", "_FILE"))
         given = [key for key in (*variables, *files) if key in will]

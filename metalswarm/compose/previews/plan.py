@@ -11,7 +11,7 @@ from metalswarm.compose.builds.spec import withheld_paths
 from metalswarm.compose.builds.withholding import WITHHELD
 from metalswarm.compose.deployment import IGNORED, deployment_of
 from metalswarm.compose.digest import digest_with
-from metalswarm.compose.previews.first_start import LOGIN_FILES, password_files
+from metalswarm.compose.previews.first_start import LOGIN_FILES, WITHOUT_TARGET, password_files
 from metalswarm.compose.previews.notes import SILENTLY
 from metalswarm.compose.previews.volume_drivers import DRIVERS, driver_of
 from metalswarm.compose.services.min_replicas import minimums_in
@@ -55,6 +55,7 @@ def plan_stack(source: Source, normal: Mapping[str, Any] | None, seed: bytes) ->
     data = list(plan.data())
     optional: dict[str, Any] = {"data": data, "awaited": sorted(Dependencies.of(source, normal).awaited_jobs)}
     optional[LOGIN_FILES] = plan.login_files()
+    optional[WITHOUT_TARGET] = plan.without_target()
     optional[DRIVERS] = plan.drivers()
     optional["minimums"] = minimums_in(source.name, normal)
     optional["built"] = [source.masked(build.describe(source.builder)) for build in source.builds]
@@ -95,6 +96,18 @@ class _Plan:
             for kind, name in password_files(settings):
                 digest = self._digest(f"{service}.{kind}.{name}", self._version(kind, name))
                 found.setdefault(f"{self._stack}_{service}", {})[f"{kind}.{name}"] = digest
+        return found
+
+    def without_target(self) -> dict[str, dict[str, str]]:
+        found: dict[str, dict[str, str]] = {}
+        for name, service in (self._normal.get("services") or {}).items():
+            short = [
+                {key: value for key, value in used.items() if key != "target"}
+                for used in service.get("secrets") or ()
+                if used.get("target") == f"/run/secrets/{used['source']}"
+            ]
+            for key, value in self._inputs({"secrets": short}).items():
+                found.setdefault(f"{self._stack}_{name}", {})[key] = self._digest(f"{name}.{key}", value)
         return found
 
     def drivers(self) -> dict[str, str]:

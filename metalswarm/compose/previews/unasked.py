@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.meaning import Implied, ReadAs
 from metalswarm.compose.previews.changes import Plans
+from metalswarm.compose.previews.first_start import in_same_form
 from metalswarm.compose.services.routes import NETWORK
 from metalswarm.compose.services.volumes import STAYS_WITH
 
@@ -82,7 +83,7 @@ def _read_differently(stack: str, was: _Plan, will: _Plan) -> Iterator[str]:
 
 def _changes(was: _Plan, will: _Plan) -> Iterator[str]:
     for name in sorted(was["services"].keys() & will["services"].keys()):
-        old, new = was["services"][name], will["services"][name]
+        old, new = in_same_form(name, was, will), will["services"][name]
         keys = {key for key in {*old, *new} if key.startswith(_GUARDED) and old.get(key) != new.get(key)}
         if {*_data(was, name).get("volumes", ())} - {*_data(will, name).get("volumes", ())}:
             keys.add("volumes")

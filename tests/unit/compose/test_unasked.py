@@ -88,6 +88,15 @@ def test_the_printed_edit_keeps_a_service_as_it_is(tmp_path: Path, name: str, ed
     assert not StacksUpdate(last, now).restarted
 
 
+@pytest.mark.parametrize("settings", [{}, {"compose": True}])
+def test_the_default_target_of_a_secret_is_no_new_password(tmp_path: Path, settings: dict[str, Any]) -> None:
+    last, now = plans(tmp_path, "password file", **settings)
+    assert not refused(last, now)
+    (tmp_path / "shop/password.txt").write_text("another-password")
+    changed = prepare(tmp_path, {}, **settings).plan(SEED)
+    assert "would ignore its new password (secrets.password)" in refused(last, changed)[-1]
+
+
 def test_the_end_of_compose_false_is_guarded_too(tmp_path: Path) -> None:
     assert refused(plans(tmp_path, "quotes", compose=False)[1], plans(tmp_path, "quotes")[1])
 
