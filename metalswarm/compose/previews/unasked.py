@@ -77,8 +77,16 @@ def _read_differently(stack: str, was: _Plan, will: _Plan) -> Iterator[str]:
             f"{'; '.join(changes)}\n  next: to accept that, set `compose: true` in stack {stack}. A database keeps its "
             "old password, so first set the new one in it. To keep the services as they are, give each variable its "
             "running value in `environment` or `secrets` of the stack and remove the address from each port; or set "
-            "`compose: false`"
+            "`compose: false`" + "".join(_new_jobs(was, will))
         )
+
+
+def _new_jobs(was: _Plan, will: _Plan) -> Iterator[str]:
+    """Name the edit for a service that is only guessed to end. As a job, its release would wait for that end."""
+    old, new = was.get("services", {}), will.get("services", {})
+    for name in sorted((old.keys() & new.keys()) - {*will.get("awaited", ())}):
+        if old[name]["deploy.mode"] != new[name]["deploy.mode"]:
+            yield f". {name} would become a job; if it should keep running, first give it `deploy.mode: replicated`"
 
 
 def _changes(was: _Plan, will: _Plan) -> Iterator[str]:

@@ -97,6 +97,14 @@ def test_the_default_target_of_a_secret_is_no_new_password(tmp_path: Path, setti
     assert "would ignore its new password (secrets.password)" in refused(last, changed)[-1]
 
 
+def test_a_service_that_would_become_a_job_is_refused_with_the_edit_that_keeps_it(tmp_path: Path) -> None:
+    (refusal,) = refused(*plans(tmp_path, "no restart"))
+    assert "shop_worker would become a job; if it should keep running, first give it `deploy.mode: replic" in refusal
+    last, now = plans(tmp_path, "no restart", ("deploy: {", "deploy: {mode: replicated, "))
+    assert not refused(last, now)
+    assert not StacksUpdate(last, now).restarted
+
+
 def test_the_end_of_compose_false_is_guarded_too(tmp_path: Path) -> None:
     assert refused(plans(tmp_path, "quotes", compose=False)[1], plans(tmp_path, "quotes")[1])
 
