@@ -43,6 +43,26 @@ def test_a_swarm_without_the_binding_finds_the_pinned_host(start):
     assert user.db("docs_wiki")[0].name == host
 
 
+@pytest.mark.parametrize("steps", ["up", "daemon; up", "reboot web; up"])
+@pytest.mark.parametrize("home", ["n2", "n3", "n4"])
+def test_a_running_service_is_pinned_to_the_host_of_its_directory(start, home, steps):
+    """Release 0.6 has pinned no such service by default, and its upgrade restarts Docker."""
+    user = start("small")
+    placement = {"constraints": [WEB, f"node.hostname == {home}"]}
+    deploy = {"replicas": 1, "labels": {"metalswarm.pinned": "false"}, "placement": placement}
+    mount = {"type": "bind", "source": "/srv/wiki", "target": "/data"}
+    user.simulation.stacks["docs"] = {"services": {"wiki": {"image": "wiki:1", "volumes": [mount], "deploy": deploy}}}
+    user.succeeds("up")
+    placement["constraints"] = [WEB]
+    user.succeeds("up")
+    hosts = set()
+    user.world.on_change = lambda _: hosts.update(host.name for host, _ in user.world.containers("docs_wiki"))
+    del deploy["labels"]
+    user.succeeds(steps)
+    assert hosts == {user.db("docs_wiki")[0].name} == {home}
+    assert user.simulation.status().good
+
+
 def test_the_preview_warns_of_a_renamed_pinned_service(start):
     user = start("small")
     pin_wiki(user)

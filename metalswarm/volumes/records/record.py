@@ -6,7 +6,7 @@ import json
 from collections.abc import Callable, Collection, Mapping, Sequence
 
 from metalswarm.actions import Action, Verb
-from metalswarm.compose.services.volumes import HERE, VOLUME_LABEL, bound_volumes, with_volumes
+from metalswarm.compose.services.volumes import HERE, PINNED, VOLUME_LABEL, bound_volumes, with_volumes
 from metalswarm.context import Context
 from metalswarm.docker.api import PASSING_ERRORS, DockerApi, EngineRefused
 from metalswarm.settings.codec import encode
@@ -110,6 +110,17 @@ class Record:
                 spec = {**entry["Spec"], "Mode": {"Replicated": {"Replicas": 0}}}
                 api.service_update(entry["ID"], int(entry["Version"]["Index"]), spec)
                 self.ctx.run.record(Action(Verb.UPDATE_SERVICE, self.cluster, service))
+
+        self.ask(call)
+
+    def pin(self, service: str) -> None:
+        """Give a service the label of a pin, which restarts no task. Jobs are left out, as in :meth:`constrain`."""
+
+        def call(api: DockerApi) -> None:
+            entry = api.service(service)
+            if entry and service_of(entry).replicas is not None:
+                labels = {**(entry["Spec"].get("Labels") or {}), PINNED: "true"}
+                api.service_update(entry["ID"], int(entry["Version"]["Index"]), {**entry["Spec"], "Labels": labels})
 
         self.ask(call)
 

@@ -7,7 +7,7 @@ from contextlib import AbstractContextManager
 
 from metalswarm.actions import Action, Verb
 from metalswarm.advice import restart_docker
-from metalswarm.compose.services.volumes import Consumer
+from metalswarm.compose.services.volumes import Consumer, pin_of
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import SILENT, HostError
@@ -20,7 +20,7 @@ from metalswarm.volumes.inspecting.review import Review, review
 from metalswarm.volumes.move import await_running, finish_moves, longest_grace
 from metalswarm.volumes.records.hosts import RunNotes, read_declared
 from metalswarm.volumes.records.lock import lock_for_update
-from metalswarm.volumes.records.observe import read_bindings
+from metalswarm.volumes.records.observe import Seen, read_bindings
 from metalswarm.volumes.records.record import Record
 from metalswarm.volumes.spec import Binding, Group
 from metalswarm.volumes.stock.census import measure_copies
@@ -28,7 +28,7 @@ from metalswarm.volumes.stock.census_spec import DATA, Census, Copy, Kind, Marke
 from metalswarm.volumes.stock.copies import Volume
 from metalswarm.wait import Pending, wait_until
 
-__all__ = ["bind", "restart", "start_copy", "volumes_lock"]
+__all__ = ["bind", "pin_running", "restart", "start_copy", "volumes_lock"]
 
 
 def volumes_lock(ctx: Context, cluster: str, host: str = "") -> AbstractContextManager[None]:
@@ -65,6 +65,23 @@ def bind(record: Record, wanted: Collection[Consumer] | None = None, *, hosts: C
         if (found := before.found[name]).given_up:
             await_running(record, seen.bound_to([name]) if before.census.is_running(found.host) else (), found.host)
     return review(ctx, record.cluster, record.look(), consumers)
+
+
+def pin_running(record: Record, seen: Seen) -> None:
+    """Pin the running services that get a pin from their files, so that :func:`bind` finds their directories.
+
+    Otherwise the pin would be placed like a new volume, on any host. Needs :func:`volumes_lock`.
+    """
+    unpinned = {
+        one.name
+        for one in seen.consumers
+        if not one.obstacle and pin_of(one.name) not in (*one.written, *seen.bindings)
+        if not all(what.startswith("anonymous") for what in one.other_data)
+    }
+    for service in read_declared(record.ctx, record.cluster).services if unpinned else ():
+        if service.name in unpinned and pin_of(service.name) in service.written:
+            lock_for_update(record)
+            record.pin(service.name)
 
 
 def _stop_replaced(record: Record, before: Review) -> None:

@@ -35,7 +35,7 @@ from metalswarm.volumes.spec import Group
 from metalswarm.volumes.stock.census import take_census
 from metalswarm.volumes.stock.census_spec import DATA
 from metalswarm.volumes.stock.copies import Volume
-from metalswarm.volumes.updating.binding import bind, volumes_lock
+from metalswarm.volumes.updating.binding import bind, pin_running, volumes_lock
 from metalswarm.volumes.updating.guard import (
     before_departure,
     before_lasting_drain,
@@ -82,6 +82,7 @@ class ClusterVolumes:
         with volumes_lock(self._ctx, self._cluster):
             losing = {name for name in members if loses_member(self._ctx, self._cluster, name)}
             hosts = losing | self._hosts_of_removed_stacks((stacks or {}).get(self._cluster, ()))
+            pin_running(self._record, self._record.look())  # before a drain moves such a service
             now = self._bind(hosts=hosts)
             # A restored swarm may have services from before an earlier rename. The deployment judges those.
             if self._knows_stacks(now.seen, (stacks or {}).get(self._cluster, ())):
@@ -126,6 +127,7 @@ class ClusterVolumes:
             for host in list_hosts(self._ctx, self._cluster, seen):
                 if host.comes and any(host.fits(group.consumers) for group in new):
                     return Pending(f"{host.name} is not ready yet, and may have or get a volume")
+            pin_running(record, seen)
             now = self._bind(wanted)
             homes = {one.host for one in now.found.values()}
             for silent in now.census.silent:
