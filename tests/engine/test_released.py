@@ -63,7 +63,9 @@ def announced(shown: Outcome) -> str:
 def assert_upgrade(shown: Outcome, name: str) -> None:
     """Check that the first preview after an upgrade replaces and deletes nothing, and has the expected summary."""
     assert set(shown.changes) <= {"create", "same", "update"}, shown.output
-    assert all(urn.endswith(":UsedConsents::consents") for operation, urn in shown.steps() if operation == "create")
+    # Pulumi adds its own built-in provider to the state of 0.1, and counts that as no change.
+    created = [urn for operation, urn in shown.steps() if operation == "create" and ":providers:pulumi::" not in urn]
+    assert [urn for urn in created if not urn.endswith(":UsedConsents::consents")] == []
     assert_announced(shown, name)
 
 
