@@ -241,6 +241,33 @@ def test_a_new_name_does_not_start_the_service_empty(start, edit):
     assert user.db(name)[1].mounts[VOLUME] is host.volumes[VOLUME][DATA]
 
 
+@pytest.mark.parametrize("target", ["/var/lib", "/backup"])
+def test_a_volume_leaves_the_path_of_the_image_only_with_consent(start, target):
+    user = start("small")
+    service = describe(user, ["/var/lib/db"], [{**PARENT, "target": "/var/lib/db/"}])
+    user.succeeds("up")
+    (host, container), first = user.db(SERVICE), rows(user, "jobs_all")
+    service["volumes"] = [{**PARENT, "target": target}]
+    for _ in range(2):  # a refused update leaves nothing that lets the next one pass
+        errors = user.fails("up")
+        assert f"volume jobs_all on {host.name} has the files of /var/lib/db" in errors
+        assert f"`limits.abandon: [{host.name}/jobs_all]`" in errors
+        assert user.db(SERVICE)[1] is container
+    user.simulation.fleet["limits"]["abandon"] = [f"{host.name}/jobs_all"]
+    user.succeeds("up")
+    assert mounted(user) == {target: "jobs_all", "/var/lib/db": "jobs_queue-var-lib-db"}
+    assert rows(user, "jobs_all") & first == first != 0
+
+
+def test_a_volume_may_leave_a_path_that_the_image_does_not_declare(start):
+    user = start("small")
+    service = describe(user, (), [{**PARENT, "target": "/var/lib/db"}])
+    user.succeeds("up")
+    service["volumes"] = [PARENT]
+    user.succeeds("up")
+    assert mounted(user) == {"/var/lib": "jobs_all"}
+
+
 def test_the_volume_is_backed_up_and_restored_after_the_death_of_its_host(start):
     user = start("small")
     describe(user, placement={"constraints": [WEB, "node.hostname != n2"]})

@@ -168,3 +168,20 @@ def test_a_renamed_pinned_service_needs_the_host_of_its_directory(start):
     wiki["services"]["wiki"]["deploy"]["placement"]["constraints"] = [f"node.hostname == {host}"]
     user.succeeds("up")
     assert user.db("wiki_wiki")[0].name == host
+
+
+@pytest.mark.parametrize("labels", [{}, {"metalswarm.pinned": "true"}], ids=["unpinned", "still pinned"])
+def test_a_pinned_directory_leaves_the_path_of_the_image_only_with_consent(start, labels):
+    user = start("small")
+    user.world.declared["wiki:1"] = ["/data"]
+    host = pin_wiki(user)
+    container, wiki = user.db("docs_wiki")[1], user.simulation.stacks["docs"]["services"]["wiki"]
+    wiki["volumes"], wiki["deploy"]["labels"] = [], labels
+    for _ in range(2):  # a refused update leaves nothing that lets the next one pass
+        errors = user.fails("up")
+        assert "to keep the data, mount /srv/wiki at /data in service wiki of stack docs" in errors
+        assert f"`limits.abandon: [{host}/docs_wiki.pinned]`" in errors
+        assert user.db("docs_wiki")[1] is container
+    user.simulation.fleet["limits"]["abandon"] = [f"{host}/docs_wiki.pinned"]
+    user.succeeds("up")
+    assert "docs_wiki-data" in user.db("docs_wiki")[1].mounts

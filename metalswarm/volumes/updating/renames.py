@@ -1,4 +1,4 @@
-"""Services that an update would start empty, because their volume, service or Docker stack has a new name. No I/O."""
+"""Services that an update would start empty, because of a new name or a mount that has left its path. No I/O."""
 
 from __future__ import annotations
 
@@ -38,6 +38,10 @@ class Renames:
             for mount in self.seen.mounts_of(old.name):
                 if mount.source in old.written and mount.source not in used and self._is_at_stake(mount.source):
                     yield from self._about_volume(old.name, mount)
+                elif mount.source in old.written:
+                    yield from self._about_path(old.name, mount, mount.source)
+                elif pin_of(old.name) in old.written and directory_of(mount):
+                    yield from self._about_path(old.name, mount, pin_of(old.name))
             if old.name not in self.wanted and pin_of(old.name) in old.written and self._is_at_stake(pin_of(old.name)):
                 yield from self._about_pin(old.name)
 
@@ -79,6 +83,26 @@ class Renames:
         had = {mount.source for mount in self.seen.mounts_of(old)}
         new = (mount for mount in service.mounts.values() if holds_data(mount) and mount.source not in had)
         return any(not self._exists(mount.source) for mount in new)
+
+    def _about_path(self, old: str, mount: Mount, volume: str) -> Iterator[Doubt]:
+        """Yield a doubt if an empty volume takes the path of a mount. That of an image is known once it was asked.
+
+        :param volume: the volume or pin that has the data of the mount.
+        """
+        if not holds_data(mount) or not self._is_at_stake(volume):
+            return
+        for service in self._successors(old):
+            new = service.mounts.get(absolute(mount.target))
+            if new and new.is_plain_volume and holds_data(new) and not self._exists(new.source):
+                why = (
+                    f"has the files of {mount.target}, where service {service.name} would start empty "
+                    f"with the new volume {new.source}"
+                )
+                cure = (
+                    f"to keep the data, mount {mount.source} at {mount.target} "
+                    f"in service {service.key} of stack {service.stack}"
+                )
+                yield self._doubt(volume, why, cure)
 
     def _exists(self, volume: str) -> bool:
         return volume in self.seen.bindings or any(copy.filled for copy in self.census.copies(volume, DATA))
