@@ -13,8 +13,15 @@ from metalswarm.compose.syntax.document import Text, entries, texts
 from metalswarm.compose.translating.translated import Translated
 from metalswarm.settings.spec import DockerStackSpec
 
-PASSWORD = re.compile(r"(PASS(WORD|WD|PHRASE)?|_PWD?|SECRET|TOKEN|(_|API)KEY(_BASE)?)$", re.IGNORECASE)
-"""Finds the names of variables that hold a credential."""
+_CREDENTIAL = r"PASS(WORD|WD|PHRASE)|(?<!BY)(?<!COM)PASS|_PWD?|^PW|^PWD(?=_)|SECRET|TOKEN|(_|API)KEY"
+_PROPERTY = (
+    "FILE|FILENAME|PATH|DIR|URL|URI|ENDPOINT|HOST|PORT|NAME|ID|PREFIX|HEADER|ISSUER|AUDIENCE"
+    "|MIN|MAX|LEN|LENGTH|SIZE|BITS|COUNT|LIMIT|ROUNDS|ITERATIONS|COST"
+    "|TTL|AGE|LIFETIME|TIMEOUT|INTERVAL|DURATION|EXPIRY|EXPIRES?|EXPIRATION|SECONDS|MINUTES|HOURS|DAYS"
+    "|TYPE|FORMAT|METHOD|MODE|ALGORITHM|SCHEME|POLICY|PROVIDER|ENABLED?|DISABLED?|REQUIRED?|RESET|LOGIN|AUTHENTICATION"
+)
+PASSWORD = re.compile(rf"({_CREDENTIAL})\d*(?=_|$)(?!.*_({_PROPERTY})(_|$))", re.IGNORECASE)
+"""Finds the names of variables that hold a credential. A later word may say that one only describes a credential."""
 
 _WITH_DEFAULT = re.compile(r"\$\{(\w+):?-[^}]")
 _SECTIONS = ("configs", "include", "name", "networks", "secrets", "services", "version", "volumes")
