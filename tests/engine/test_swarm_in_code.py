@@ -10,7 +10,7 @@ import yaml
 
 from tests.engine.project import CHECKOUT
 from tests.engine.test_refused_plan import stack as stack  # the fixture
-from tests.unit.small_fleet import document
+from tests.unit.small_fleet import document, write_inventory
 
 pytestmark = pytest.mark.engine
 
@@ -113,6 +113,7 @@ def test_settings_move_between_file_and_program_without_a_change(team) -> None:
     wanted = document()
     wanted["pools"] = {"core": wanted["pools"]["core"]}
     del wanted["clusters"]["blue"]["manager"]
+    write_inventory(team.folder, n3=None, n4=None, n5=None)  # the members get a list of all BMCs
     describe(team, program)
     made, _ = team.up_with(wanted)
     made.expect()
