@@ -401,7 +401,8 @@ class LabStack:
         for operation, urn in outcome.steps(kind):
             types, name = urn.split("::")[2], urn.split("::")[-1]
             link = types.split("$")[-1].split(":")[-1]
-            if "dynamic/" in types and operation != "same":
+            # The first update that succeeds creates the record of consents, which belongs to no host or cluster.
+            if "dynamic/" in types and operation != "same" and link != "UsedConsents":
                 found.append((operation, link, name))
         return found
 
