@@ -22,9 +22,8 @@ from typing import Any
 
 import pytest
 
-from metalswarm.policy import REINSTALLS
 from tests.engine.fakemetal.changes import BLUE, CHANGES, TAKEN_BACK, Cluster, check, check_members, victims
-from tests.engine.fakemetal.stack import create_stack
+from tests.engine.fakemetal.stack import create_stack, lasting_inputs
 from tests.engine.project import CHECKOUT, Outcome, Project
 from tests.unit.small_fleet import write_inventory
 from tests.waiting import gone, wait_for
@@ -67,9 +66,8 @@ class Walker:
     def chains(self) -> dict[str, tuple[Any, ...]]:
         """Every resource of ours that the state holds, with what is known of it."""
         found = [each for each in self.project.export()["resources"] if "pulumi-python:dynamic/" in each["urn"]]
-        for each in found:
-            each["inputs"].pop(REINSTALLS, None)  # describes one run to policy packs, and no later run reads it
-        return {each["urn"]: (each["id"], each["inputs"], each["outputs"]) for each in found}
+        present = {f"{each['type'].rpartition(':')[2]} {each['id']}" for each in found}
+        return {each["urn"]: (each["id"], lasting_inputs(each["inputs"], present), each["outputs"]) for each in found}
 
     def steps(self) -> list[str]:
         """The boundaries of the last `up`, in an order that a seed can choose from. Any manager may be the founder."""

@@ -19,7 +19,6 @@ from typing import Any
 
 from metalswarm.errors import Cancelled
 from metalswarm.machine import console_log
-from metalswarm.policy import REINSTALLS
 from metalswarm.runtime.command import saved_state
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.load import load_fleet
@@ -27,6 +26,7 @@ from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.wait import Run
 from tests.engine.fakemetal import chassis, cluster, links
 from tests.engine.fakemetal.changes import BLUE, CHANGES, TAKEN_BACK, Cluster, check, check_members, victims
+from tests.engine.fakemetal.stack import lasting_inputs
 from tests.engine.fakemetal.world import refresh
 from tests.simulator import engine, wiring
 from tests.simulator.clock import Killed
@@ -43,10 +43,11 @@ def program(document: str) -> dict[str, engine.Wanted]:
     """Return the resources that the real components register."""
     found = registered(load_fleet(json.loads(document), root=Path.cwd(), owner=engine.OWNER))
     ours = {name: one for name, one in found.items() if name.split()[0] in engine._PROVIDERS}
-    return {
+    wanted = {
         name: engine.Wanted(one.inputs, {key: edge for key, (edge,) in one.edges.items()}, tuple(one.after))
         for name, one in ours.items()
     } | {"AppliedSettings settings": engine.Wanted({"owner": engine.OWNER}, after=("FleetPlan dev",))}
+    return wanted | {"UsedConsents consents": engine.Wanted({"owner": engine.OWNER}, after=tuple(wanted))}
 
 
 class Stack:
@@ -67,7 +68,9 @@ class Stack:
         _WORLD.write_text(json.dumps(saved.metal))
 
     def chains(self) -> dict[str, Any]:
-        return {name: (one.id, one.inputs | {REINSTALLS: None}, one.outputs) for name, one in self.engine.state.items()}
+        state = self.engine.state
+        present = {f"{name.split()[0]} {one.id}" for name, one in state.items()}
+        return {name: (one.id, lasting_inputs(one.inputs, present), one.outputs) for name, one in state.items()}
 
     def step(self, host: str, name: str) -> None:
         self.world.check_alive()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from metalswarm.policy import REINSTALLS
 from tests.engine.project import CHECKOUT, Project
 
 __all__ = ["create_stack"]
@@ -28,3 +29,13 @@ def create_stack(folder: Path, pulumi: Path, name: str = "dev", virtualenv: Path
         "PYTHONPATH": f"{CHECKOUT}:{Path(__file__).with_name('offline')}",
     }
     return project.create(_ENTRY + (CHECKOUT / "__main__.py").read_text())
+
+
+def lasting_inputs(inputs, present):
+    """Return the inputs that a later run reads.
+
+    The reinstalls describe one run to policy packs, and a run's deletions count only until they are done.
+
+    :param present: type and id of each resource in the state.
+    """
+    return inputs | {REINSTALLS: None, "deletions": sorted(present.intersection(inputs.get("deletions", ())))}
