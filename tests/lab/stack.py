@@ -367,7 +367,7 @@ class LabStack:
 
     def identity(self, cluster: str = "blue") -> Identity:
         """Read the rotation numbers in the present settings."""
-        return Identity(**(self.fleet["clusters"].get(cluster) or {}).get("identity", {}))
+        return Identity(**(self.fleet.get("clusters", {}).get(cluster) or {}).get("identity", {}))
 
     def _curl(self, host: str, arguments: str, config: str) -> str:
         done = subprocess.run(

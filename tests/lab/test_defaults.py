@@ -94,9 +94,10 @@ class Shop:
 
     def await_services(self):
         def answers():
-            return self.hosts_of("db") and self.hosts_of("queue") and not self.insert(*self.hosts_of("db"), "").error
+            has_database = any(not self.insert(host, "").error for host in self.hosts_of("db"))
+            return has_database and self.redis("PING", check=False) == "PONG"
 
-        wait_for("both services run", lambda: bool(answers()), seconds=180, interval=1)
+        wait_for("both services run", answers, seconds=180, interval=1)
 
     def sql(self, command):
         return query(self.stack.address(*self.hosts_of("db")), command, "example")
@@ -108,9 +109,9 @@ class Shop:
             return SimpleNamespace(error=repr(error))
         return SimpleNamespace(error="")
 
-    def redis(self, command):
-        (host,) = self.hosts_of("queue")
-        return self.stack.ssh(host, f"docker exec $(docker ps --quiet --filter name=shop_queue) redis-cli {command}")
+    def redis(self, command, *, check=True):
+        inside = f"docker exec $(docker ps --quiet --filter name=shop_queue) redis-cli {command}"
+        return "".join(self.stack.ssh(host, inside, check=check) for host in self.hosts_of("queue"))
 
     @contextmanager
     def keeping_data(self):
