@@ -140,7 +140,7 @@ class ShopOfComponents(Shop):
         edits = self.stack.metalswarm("heal", host, "--stack", "dev", timeout=400).stdout
         for name, key, value in re.findall(r"DockerHost (\w+): set `(\w+)=(.+)`", edits):
             self.hosts[name][key] = yaml.safe_load(value)
-        for key, value in re.findall(r"stack file: set `limits\.(\w+): (.+)`", edits):
+        for key, value in re.findall(r"stack file: set `limits\.(\w+): ([^`]+)`", edits):
             self.stack.fleet.setdefault("limits", {})[key] = json.loads(value)
         self.stack.project.write(PROGRAM.format(hosts=self.hosts))
 
