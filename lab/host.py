@@ -17,7 +17,7 @@ from lab.machine.bios import Bios
 from lab.machine.disk import MachineDisk
 from lab.machine.parts import Part, insert_part, pull_part
 from lab.machine.power import is_on, pull_power
-from lab.network import set_cable
+from lab.network import set_cable, set_flapping
 from lab.spec import HostSpec, LabError, LabSpec
 from metalswarm.wait import Pending, Run, wait_until
 
@@ -108,6 +108,7 @@ class LabHost:
 
     def kill(self) -> bool:
         """Cut the host's power without its BMC; True when the host was on."""
+        set_flapping(self._lab, self.spec, self._run, seconds=None)
         return pull_power(self._lab, self.spec, self._run)
 
     def unplug_network(self) -> None:
@@ -150,6 +151,7 @@ class LabHost:
         seconds: float | None = None,
         chance: float | None = None,
         seed: int = 1,
+        process: str | None = None,
     ) -> None:
         """Arm a fault of :mod:`lab.faults.kinds`; a fault of the same kind is replaced.
 
@@ -157,11 +159,15 @@ class LabHost:
 
         :param count, seconds: numbers whose meaning depends on the kind.
         :param chance: probability of each event; the same `seed` gives the same events.
+        :param process: regular expression for the command line of the process to freeze.
         :raises LabError: an unknown kind, a wrong value, or a running host that does not answer.
         """
-        fault = arm(self.spec, kind, count=count, seconds=seconds, chance=chance, seed=seed)
-        if kind_named(kind).player is Player.BMC:
+        fault = arm(self.spec, kind, count=count, seconds=seconds, chance=chance, seed=seed, process=process)
+        player = kind_named(kind).player
+        if player is Player.BMC:
             self._restart_bmc()
+        elif player is Player.SWITCH:
+            set_flapping(self._lab, self.spec, self._run, seconds=fault.rules[0].latency)
         else:
             self._change_system([fault], wanted=True)
 
@@ -171,8 +177,11 @@ class LabHost:
         :raises LabError: the kind is not armed, or a running host does not answer.
         """
         gone = disarm(self.spec, kind)
-        if any(kind_named(fault.kind).player is Player.BMC for fault in gone):
+        players = {kind_named(fault.kind).player for fault in gone}
+        if Player.BMC in players:
             self._restart_bmc()
+        if Player.SWITCH in players:
+            set_flapping(self._lab, self.spec, self._run, seconds=None)
         self._change_system(gone, wanted=False)
         return tuple(fault.kind for fault in gone)
 

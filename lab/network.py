@@ -8,13 +8,16 @@ from __future__ import annotations
 
 import json
 
-from lab.process import output
-from lab.spec import LabError, LabSpec
+from lab.process import Daemon, output
+from lab.spec import HostSpec, LabError, LabSpec
+from metalswarm.wait import Run
 
-__all__ = ["BRIDGE", "ensure_network", "network_up", "remove_network", "set_cable"]
+__all__ = ["BRIDGE", "ensure_network", "network_up", "remove_network", "set_cable", "set_flapping"]
 
 BRIDGE = "switch"
 _UPLINK = "uplink"
+# Arguments: SWITCH PORT SECONDS. It ends when the port is gone.
+_FLAP = 'set -e; while :; do for state in down up; do ip -netns "$1" link set "$2" $state; sleep "$3"; done; done'
 
 
 def network_up(spec: LabSpec) -> bool:
@@ -59,6 +62,21 @@ def set_cable(spec: LabSpec, host: str, *, plugged: bool) -> None:
     if _link(host, spec.switch) is None:
         raise LabError(f"{host} is off and not connected to the switch", next_step="switch it on first")
     output(["ip", "-netns", spec.switch, "link", "set", host, "up" if plugged else "down"])
+
+
+def set_flapping(spec: LabSpec, host: HostSpec, run: Run, *, seconds: float | None) -> None:
+    """Take a host's link down and up in turn, for `seconds` each. With None, leave it up.
+
+    :raises LabError: the link is to flap, and the host is off or has two cables.
+    """
+    flapping = Daemon("flapping link", host.directory / "flapping.pid", host.directory / "flapping.log")
+    if seconds and host.redundant:
+        raise LabError(f"{host.name} has two cables", next_step="take one of them out with `metalswarm lab pull`")
+    if flapping.stop(run) and _link(host.name, spec.switch) is not None:
+        set_cable(spec, host.name, plugged=True)
+    if seconds:
+        set_cable(spec, host.name, plugged=False)
+        flapping.start(["sh", "-c", _FLAP, "flap", spec.switch, host.name, f"{seconds:g}"], run)
 
 
 def remove_network(spec: LabSpec) -> bool:

@@ -7,6 +7,7 @@
 #   DIR/power      "pid start-time" of the process that is the machine's power: the machine is on while this one lives
 #   DIR/leader     pid of its first child; killing it ends all processes of the machine, then the power
 #   DIR/mainboard  program that runs the machine
+#   DIR/disconnect program that takes the machine off the switch until its next start
 set -u
 dir=$1 verb=$2
 shift 2
@@ -41,6 +42,7 @@ to_leader() { # SIGNAL
 
 power_off() {
     is_on || return 0
+    "$dir/disconnect"
     # Without a leader the machine is just starting; the kernel ends it with its first process.
     to_leader KILL || kill -s KILL "$pid"
 }
@@ -51,7 +53,7 @@ while [ $# -gt 0 ]; do
     get.boot) echo boot:default ;;
     get.*) exit 1 ;;
     set.power) if [ "$2" = 1 ]; then power_on; else power_off; fi || exit 1; shift ;;
-    set.reset) is_on && to_leader HUP; shift ;;
+    set.reset) is_on && { "$dir/disconnect"; to_leader HUP; }; shift ;;
     set.shutdown) is_on && to_leader TERM; shift ;;
     set.boot | set.identify) shift ;;
     *) exit 1 ;;

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from lab.bmc.chassis import boot_clock
@@ -24,6 +24,7 @@ class Player(StrEnum):
 
     BMC = "BMC"
     FIRMWARE = "firmware"
+    SWITCH = "switch"
     SYSTEM = "system"
 
 
@@ -102,7 +103,7 @@ def _lasting(match: str, action: Action, usual: float, *, count: int | None = No
     return lambda times, seconds, chance: (Rule(match, action, latency=seconds or usual, count=times or count),)
 
 
-_CONTROLS = "ask:control:*"
+_CONTROLS, _FROZEN = "ask:control:*", "process-frozen"
 
 KINDS: tuple[Kind, ...] = (
     Kind("udp-loss", Player.BMC, "datagrams to and from the BMC get lost, one in five or by --chance", _TIMES, _LASTS,
@@ -173,6 +174,12 @@ KINDS: tuple[Kind, ...] = (
          lambda count, seconds, chance: (Rule("system", Action.FILL_DISK),)),
     Kind("docker-restart", Player.SYSTEM, "the engine restarts once in the middle of its join to a swarm", "", "",
          lambda count, seconds, chance: (Rule("system", Action.RESTART_DOCKER),)),
+    Kind("overlay-lost", Player.SYSTEM, "no packet of Swarm's overlay networks arrives, but all others do", "", "",
+         lambda count, seconds, chance: (Rule("system", Action.DROP_OVERLAY),)),
+    Kind(_FROZEN, Player.SYSTEM, "the oldest process that matches --process (dockerd) stands still, until a restart",
+         "", "", lambda count, seconds, chance: (Rule("dockerd", Action.STOP_PROCESS),)),
+    Kind("link-flaps", Player.SWITCH, "the link goes down and up in turn, until a power cut", "",
+         "seconds of each (5)", _lasting("link", Action.FLAP, 5.0)),
 )  # fmt: skip
 
 
@@ -191,7 +198,7 @@ def kind_named(name: str) -> Kind:
 class ArmedFault:
     """Armed fault with its progress.
 
-    :ivar fired: number of events that the fault applied to; None for a fault in the host's system, which counts none.
+    :ivar fired: number of events that the fault applied to; None in the host's system and at the switch.
     :ivar locked: number of times that the fault locked the account.
     :ivar over: the fault has ended; it stays in the list until it is cleared.
     :ivar left: remaining events and seconds.
@@ -235,7 +242,7 @@ def _progress(fault: Fault, counts: dict[tuple[int, int], int]) -> ArmedFault:
     locked = sum(times for rule, times in zip(fault.rules, fired, strict=True) if rule.action is Action.LOCK)
     # A login with a wrong password counts as one strike, also when it locks the account.
     struck = sum(fired) - locked if len(fault.rules) > 1 else sum(fired)
-    counted = kind_named(fault.kind).player is not Player.SYSTEM
+    counted = kind_named(fault.kind).player in (Player.BMC, Player.FIRMWARE)
     return ArmedFault(fault.kind, struck if counted else None, locked, over, ", ".join(dict.fromkeys(notes)))
 
 
@@ -252,6 +259,7 @@ def arm(
     seconds: float | None = None,
     chance: float | None = None,
     seed: int = 1,
+    process: str | None = None,
 ) -> Fault:
     """Arm a fault; a fault of the same kind is replaced.
 
@@ -262,6 +270,10 @@ def arm(
         if value is not None and not math.isfinite(value):
             raise LabError(f"{name}: {value} is refused; allowed: a finite number")
     rules = kind_named(kind).rules(count=count, seconds=seconds, chance=chance)
+    if process is not None:
+        if kind != _FROZEN:
+            raise LabError(f"fault {kind}: a process is refused; allowed: only with {_FROZEN}")
+        rules = tuple(replace(rule, match=process) for rule in rules)
     others = [fault for fault in read_faults(host.faults) if fault.kind != kind]
     # Counts are stored by number, so a number is never used again, even after all faults were cleared.
     number = max([int(boot_clock() * 1000), *(fault.number + 1 for fault in others)])

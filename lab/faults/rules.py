@@ -46,6 +46,8 @@ class Action(StrEnum):
     # At the machine's start
     HANG = "hang"
     DISK = "disk"  # boots from disk whatever the boot device is
+    # At the switch
+    FLAP = "flap"  # the link is down and up in turn, for `latency` seconds each
     # In its system
     SLOW_BOOT = "slow boot"  # systemd has a job for `latency` seconds after SSH is open
     LOCK_PACKAGES = "lock packages"  # for `latency` seconds
@@ -54,6 +56,8 @@ class Action(StrEnum):
     READ_ONLY = "read only"
     FILL_DISK = "fill disk"
     RESTART_DOCKER = "restart docker"  # as soon as the engine begins to join a swarm
+    DROP_OVERLAY = "drop overlay"
+    STOP_PROCESS = "stop process"  # the oldest one whose command line has the rule's `match`
 
 
 @dataclass(frozen=True)

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from lab.faults.rules import Action, Fault
+from lab.faults.rules import Action, Fault, Rule
 
 __all__ = ["FaultUnit", "fault_units", "install_units", "unit_script"]
 
@@ -30,12 +31,14 @@ class FaultUnit:
     :ivar unit: name of the unit; stopping it undoes the fault.
     :ivar files: text and mode of each file, by path below the root.
     :ivar now: the unit may be started in a running system; else the fault begins at the next start.
+    :ivar at_boot: the unit starts again with the system.
     :ivar restarts: service to restart after a start or stop in a running system.
     """
 
     unit: str
     files: dict[str, tuple[str, int]] = field(default_factory=dict)
     now: bool = True
+    at_boot: bool = True
     restarts: str = ""
 
     @property
@@ -138,19 +141,34 @@ def _restart_docker() -> FaultUnit:
     return FaultUnit(path, {**made.files, f"{_UNITS}/{path}": (watch, 0o644)})
 
 
+def _drop_overlay() -> FaultUnit:
+    """Use the table `mangle`, which comes before the rules of Docker Engine and of the firewall."""
+    rule = "INPUT --protocol udp --dport 4789 --jump DROP"
+    change = "iptables --wait --table mangle"
+    return _service("overlay-lost", f"{change} --insert {rule}", stop=f"{change} --delete {rule}")
+
+
+def _stop_process(pattern: str) -> FaultUnit:
+    stopped = "/run/lab-fault-process-frozen"
+    start = f"pgrep --oldest --full -- {shlex.quote(pattern)} >{stopped} && kill -STOP $(cat {stopped})"
+    return replace(_service("process-frozen", start, stop=f"kill -CONT $(cat {stopped}) || true"), at_boot=False)
+
+
 def fault_units(faults: Iterable[Fault]) -> tuple[FaultUnit, ...]:
     """Make the units for those of the faults that the system applies."""
-    makers: dict[Action, Callable[[float], FaultUnit]] = {
-        Action.SLOW_BOOT: _slow_boot,
-        Action.LOCK_PACKAGES: _lock_packages,
-        Action.SKEW_CLOCK: _skew_clock,
-        Action.CHANGE_HOST_KEY: lambda seconds: _change_host_key(),
-        Action.READ_ONLY: lambda seconds: _read_only(),
-        Action.FILL_DISK: lambda seconds: _fill_disk(),
-        Action.RESTART_DOCKER: lambda seconds: _restart_docker(),
+    makers: dict[Action, Callable[[Rule], FaultUnit]] = {
+        Action.SLOW_BOOT: lambda rule: _slow_boot(rule.latency),
+        Action.LOCK_PACKAGES: lambda rule: _lock_packages(rule.latency),
+        Action.SKEW_CLOCK: lambda rule: _skew_clock(rule.latency),
+        Action.CHANGE_HOST_KEY: lambda rule: _change_host_key(),
+        Action.READ_ONLY: lambda rule: _read_only(),
+        Action.FILL_DISK: lambda rule: _fill_disk(),
+        Action.RESTART_DOCKER: lambda rule: _restart_docker(),
+        Action.DROP_OVERLAY: lambda rule: _drop_overlay(),
+        Action.STOP_PROCESS: lambda rule: _stop_process(rule.match),
     }
     rules = [rule for fault in faults for rule in fault.rules if rule.action in makers]
-    return tuple(makers[rule.action](rule.latency) for rule in rules)
+    return tuple(makers[rule.action](rule) for rule in rules)
 
 
 def install_units(root: Path, wanted: Iterable[FaultUnit], known: Iterable[FaultUnit]) -> None:
@@ -158,7 +176,7 @@ def install_units(root: Path, wanted: Iterable[FaultUnit], known: Iterable[Fault
 
     :param known: units to remove first.
     """
-    wanted = tuple(wanted)
+    wanted = tuple(unit for unit in wanted if unit.at_boot)
     for unit in known:
         for name in (*unit.files, unit.wanted):
             (root / name).unlink(missing_ok=True)

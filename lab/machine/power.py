@@ -6,7 +6,7 @@ import signal
 import sys
 
 from lab.machine.system import remove_cgroups, thaw_cgroups
-from lab.process import ProcessId, namespaced, replace_file
+from lab.process import ProcessId, namespaced, output, replace_file
 from lab.spec import CHECKOUT, HostSpec, LabError, LabSpec
 from metalswarm.wait import Pending, Run, wait_until
 
@@ -16,11 +16,17 @@ _OFF_SECONDS = 30.0
 
 
 def prepare_machine(lab: LabSpec, host: HostSpec) -> None:
-    """Write the program with which the BMC starts the machine."""
+    """Write the programs with which the BMC starts the machine, and silences it before a power cut or a reset."""
     host.machine_directory.mkdir(parents=True, exist_ok=True)
     command = [sys.executable, "-m", "lab.machine.mainboard", str(lab.directory), host.name]
     script = f"#!/bin/sh\ncd /\nPYTHONPATH={CHECKOUT} exec {' '.join(namespaced(command))}\n"
     replace_file(host.machine_directory / "mainboard", script, 0o755)
+    replace_file(host.machine_directory / "disconnect", f"#!/bin/sh\n{_disconnect(lab, host)}\n", 0o755)
+
+
+def _disconnect(lab: LabSpec, host: HostSpec) -> str:
+    """Return a shell command. A shared kernel outlives the machine, and would close its connections in good order."""
+    return f"ip -netns {lab.switch} link delete {host.name} 2>/dev/null || true"
 
 
 def is_on(host: HostSpec) -> bool:
@@ -31,6 +37,7 @@ def pull_power(lab: LabSpec, host: HostSpec, run: Run) -> bool:
     """Kill the machine and remove its control groups; True when it was on."""
     power = _power(host)
     if power:
+        output(["sh", "-c", _disconnect(lab, host)])
         leader = _leader(host)
         if not (leader and leader.signal(signal.SIGKILL)):
             power.signal(signal.SIGKILL)

@@ -289,6 +289,7 @@ def fault(
     ] = None,
     chance: Annotated[float | None, typer.Option(help="Of losses and doubles, up to 1.", show_default=False)] = None,
     seed: Annotated[int, typer.Option(help="Of what comes by chance.")] = 1,
+    process: Annotated[str | None, typer.Option(help="Regular expression for a command line.")] = None,
     clear: Annotated[bool, typer.Option("--clear", help="Clear it, or all faults of the host.")] = False,
 ) -> None:
     machine = _lab(context).host(host)
@@ -297,7 +298,7 @@ def fault(
     elif kind is None:
         raise typer.BadParameter("a kind of fault, or --clear")
     else:
-        machine.fault(kind, count=count, seconds=seconds, chance=chance, seed=seed)
+        machine.fault(kind, count=count, seconds=seconds, chance=chance, seed=seed, process=process)
         _tell(f"{host}: armed {machine.faults()[-1]}")
 
 

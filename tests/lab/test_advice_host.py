@@ -155,4 +155,5 @@ def test_a_host_with_another_host_key_is_pinned_again_and_not_erased(person: Per
 
 def test_every_fault_of_a_host_is_cured_here() -> None:
     text = Path(__file__).read_text() + Path(__file__).with_name("test_patches.py").read_text()
+    text += (Path(__file__).parent / "replicated" / "faults.py").read_text()
     assert [kind.name for kind in KINDS if kind.player is not Player.BMC and f'"{kind.name}"' not in text] == []

@@ -306,4 +306,5 @@ def test_every_kind_of_a_host_is_tried() -> None:
     assert "ignore_network_boot" in elsewhere
     text = Path(__file__).read_text() + '"network-boot-ignored"'
     text += (Path(__file__).parent / "test_bios_boot.py").read_text()
+    text += (Path(__file__).parent / "replicated" / "faults.py").read_text()
     assert [k.name for k in KINDS if k.player is not Player.BMC and f'"{k.name}"' not in text] == []

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import socket
 from collections.abc import Iterator
 from dataclasses import replace
 
@@ -85,6 +86,41 @@ def test_reset_boots_the_disk_without_losing_power(lab: Lab, host: LabHost) -> N
     after = host_identity(lab, "n1")
     assert after["machine id"] == before["machine id"]
     assert after["boot id"] != before["boot id"]
+
+
+@pytest.mark.parametrize("act", [None, PowerAct.OFF, PowerAct.RESET], ids=["plug", "off", "reset"])
+def test_a_host_without_power_closes_no_connection(host: LabHost, act: PowerAct | None) -> None:
+    install(host)
+    with socket.create_connection((str(host.spec.address), 22), timeout=5) as connection:
+        assert connection.recv(1000).startswith(b"SSH-")
+        host.power(act) if act else host.kill()
+        with pytest.raises(TimeoutError):
+            connection.recv(1)
+    host.power(PowerAct.ON)
+    host.wait_for_ssh()
+
+
+def test_a_frozen_process_goes_on_when_the_fault_is_cleared(lab: Lab, host: LabHost) -> None:
+    install(host)
+    state = "ps -o state= -p $(systemctl show --value -p MainPID victim)"
+    ssh(lab, "n1", "systemd-run --unit victim --service-type exec sleep 4711")
+    host.fault("process-frozen", process="sleep 4711$")
+    assert ssh(lab, "n1", state) == "T"
+    host.clear_faults()
+    assert ssh(lab, "n1", state) != "T"
+
+
+def test_a_flapping_link_comes_and_goes_until_the_fault_is_cleared(lab: Lab, host: LabHost) -> None:
+    install(host)
+    host.fault("link-flaps", seconds=3)
+    for _ in range(2):
+        wait_for("the link is down", lambda: not host.ssh_answers())
+        wait_for("the link is up", host.ssh_answers)
+    wait_for("the link is down", lambda: not host.ssh_answers())
+    host.clear_faults()
+    host.wait_for_ssh()
+    changes = "cat /sys/class/net/eth0/carrier_changes"
+    assert len({*ssh(lab, "n1", f"{changes}; timeout 7 ip monitor link; {changes}").splitlines()}) == 1
 
 
 def test_reset_of_a_host_that_is_off_does_nothing(host: LabHost) -> None:

@@ -18,6 +18,7 @@ def test_a_power_cut_loses_what_was_not_synced_and_a_reboot_does_not() -> None:
         host = lab.host("n1")
         reinstall(lab, "n1")
         first = host_identity(lab, "n1")
+        assert ssh(lab, "n1", "systemd-run -qP -p OOMScoreAdjust=-500 cat /proc/self/oom_score_adj") == "-500"
         ssh(lab, "n1", "echo synced >/synced; sync; echo cached >/cached")
         host.kill()
         host.power(PowerAct.ON)

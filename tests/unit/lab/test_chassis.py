@@ -57,6 +57,7 @@ def machine(tmp_path: Path):
         "while :; do sleep 0.05; done\n"
     )
     program.chmod(0o755)
+    (folder / "disconnect").symlink_to("/bin/true")
     yield folder
     chassis(folder, "set", "power", "0")
     becomes(folder, "power:0\n")

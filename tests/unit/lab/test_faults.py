@@ -151,7 +151,19 @@ def planted(*names: str) -> tuple[FaultUnit, ...]:
 
 
 def test_each_kind_has_one() -> None:
-    assert len({unit.unit for unit in planted()}) == len(SYSTEM) == 7
+    assert len({unit.unit for unit in planted()}) == len(SYSTEM) == 9
+
+
+def test_a_new_boot_has_no_frozen_process(tmp_path: Path) -> None:
+    install_units(tmp_path, planted("process-frozen"), planted())
+    assert not list(tmp_path.iterdir())
+
+
+def test_only_a_frozen_process_takes_a_process(tmp_path: Path) -> None:
+    host = SimpleNamespace(faults=tmp_path / "faults.json")
+    with pytest.raises(LabError, match="only with process-frozen"):
+        arm(host, "overlay-lost", process="postgres")  # type: ignore[arg-type]
+    assert not host.faults.exists()
 
 
 def test_what_is_wanted_no_more_leaves_nothing(tmp_path: Path) -> None:
