@@ -34,6 +34,7 @@ nav:
       - applications/deploy-service.md
       - applications/build.md
       - applications/releases.md
+      - applications/health-checks.md
       - applications/scheduled-jobs.md
       - applications/logs.md
       - applications/compose.md

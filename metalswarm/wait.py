@@ -11,7 +11,7 @@ from typing import Any
 from metalswarm.actions import Action
 from metalswarm.errors import Cancelled, ClusterError, HostError, HostFault, MetalError
 
-__all__ = ["LOOK_SECONDS", "Deadline", "Limit", "Pending", "Progress", "Run", "wait_until"]
+__all__ = ["LOOK_SECONDS", "Deadline", "Limit", "Pending", "Progress", "Run", "spell_seconds", "wait_until"]
 
 
 # Timeout of a single check. A running host answers in well under a second.
@@ -146,7 +146,7 @@ class Pending:
         return cls(subject, is_awaited=True)
 
 
-def _length(seconds: float) -> str:
+def spell_seconds(seconds: float) -> str:
     """Write a time as people say it: hours and minutes from one hour on."""
     minutes = round(seconds / 60)
     return f"{seconds:.0f} s" if seconds < 3600 else f"{minutes // 60} h {minutes % 60} min"
@@ -173,7 +173,7 @@ class Progress:
         waited = self._deadline.run.clock() - self._started
         if seen != self._shown or waited >= self._due:
             subject = "it " if self._condition.startswith(_VERBS) else ""
-            times = f"{_length(waited)} of {_length(self._deadline.seconds)}"
+            times = f"{spell_seconds(waited)} of {spell_seconds(self._deadline.seconds)}"
             what = f"for {seen}" if is_awaited else f"until {subject}{self._condition} ({seen})"
             self._tell(f"waiting {what}, {times}")
             # A hundred hosts may wait at once, so repeated lines become rarer to keep logs short.

@@ -19,6 +19,7 @@ def exec_(
     command: Annotated[list[str], typer.Argument(help="Program and its arguments.")],
     detach: Annotated[bool, typer.Option("--detach", "-d", help="Run it in the background.")] = False,
     env: containers.Variables = None,
+    host: Annotated[str | None, typer.Option(help="Use a container on this host.")] = None,
     index: containers.Index = None,
     no_tty: containers.NoTty = False,
     privileged: Annotated[bool, typer.Option("--privileged", help="Give it all capabilities.")] = False,
@@ -36,7 +37,7 @@ def exec_(
     flags = {"--detach": detach, "--interactive": not detach, "--privileged": privileged}
     options = containers.given_options({**flags, "--user": user, "--workdir": workdir})
     with containers.open_swarm(stack, cluster) as swarm:
-        container = swarm.listing.running(swarm.listing.service(service), index)
+        container = swarm.listing.running(swarm.listing.service(service), index, host)
         execution = Execution(container, containers.without_separator(command), variables)
         code = containers.execute(swarm.ctx, execution, options, no_tty=no_tty or detach)
     raise typer.Exit(code)

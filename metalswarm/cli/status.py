@@ -168,6 +168,8 @@ def _print(found: FleetStatus) -> None:
     if not found.updating:  # otherwise the next step lists what is not finished
         for line in _faults(found):
             console.print(line, soft_wrap=True)
+    for line in _stated(found):
+        console.print(line, soft_wrap=True)
     if found.next_step:
         console.print(f"next: {found.next_step}", soft_wrap=True)
 
@@ -181,6 +183,16 @@ def _faults(found: FleetStatus) -> Iterator[str]:
     for (layer, what), names in faults.items():
         yield f"{', '.join(names)}: {_LABELS.get(layer, layer)}: {what}"
     yield from (problem.what for problem in (*found.problems, *found.strangers, *found.upkeep))
+
+
+def _stated(found: FleetStatus) -> Iterator[str]:
+    """Yield the statements of services that the faults and the next step leave out."""
+    step = found.next_step
+    for one in found.conditions:
+        if found.updating:
+            yield f"service {one.service}: {one.condition}"
+        if (cure := found.completed(one.stated.cure)) not in step:
+            yield f"service {one.service} on {one.host} advises: {cure}"
 
 
 def _stacks(stacks: Sequence[StackStatus]) -> Table:

@@ -81,7 +81,7 @@ class _Failure:
 
     def cures(self) -> Iterator[str]:
         for name, state in self._release.failures.items():
-            yield advise(self._swarm, name, state.cause)
+            yield state.next_step or advise(self._swarm, name, state.cause)
         yield from (problem.next_step for problem in self._release.unreachable.values())
 
     def versions(self) -> Iterator[str]:

@@ -16,11 +16,19 @@ from metalswarm.deployment.plan import Refusal, StackPlan
 from metalswarm.deployment.record import Scope
 from metalswarm.deployment.restore import container_of
 from metalswarm.errors import ClusterError
+from metalswarm.swarm.health.patience import with_longer_wait
 from metalswarm.swarm.health.state import Health
 from metalswarm.swarm.health.tasks import TaskHealth
 from metalswarm.swarm.managers import Managers
 from metalswarm.swarm.redundancy.count import MAY_WORK, Redundancy
-from metalswarm.swarm.redundancy.guard import await_replicas, changing_hosts, restart_unlisted
+from metalswarm.swarm.redundancy.guard import (
+    Awaited,
+    Stalled,
+    await_replicas,
+    changing_hosts,
+    checkups_of,
+    restart_unlisted,
+)
 from metalswarm.swarm.redundancy.observe import count_replicas
 from metalswarm.swarm.supervision.arrivals import arriving_hosts
 from metalswarm.swarm.tasks.listing import read_candidates, task_of
@@ -49,27 +57,35 @@ class ReleaseGuard:
         """Wait while the missing replicas are on their way."""
         health = TaskHealth(self._ctx)
 
-        def awaited() -> str:
+        def awaited() -> Awaited:
             # Read first, because a host that arrives in between would be in neither answer.
             with self._managers() as api:
                 coming = {*changing_hosts(self._ctx), *arriving_hosts(self._ctx, self._cluster, api)}
             if short := self._without_spare():
                 with self._managers() as api:
                     restart_unlisted(health, api, short)
-            return _describe(short) if all(count.is_catching_up(coming) for count in short) else ""
+            is_worthwhile = all(count.is_catching_up(coming) for count in short)
+            return Awaited(short if is_worthwhile else (), _describe(short), coming)
 
         if self._minimums:
-            await_replicas(self._ctx, "its services have a replica to spare", awaited)
+            try:
+                await_replicas(self._ctx, self._cluster, "its services have a replica to spare", awaited)
+            except Stalled as stall:
+                self.check(stall)
 
-    def check(self) -> None:
-        """Raise an error if the release may stop a replica that is needed."""
+    def check(self, stall: Stalled | None = None) -> None:
+        """Raise an error if the release may stop a replica that is needed.
+
+        :param stall: what has ended the wait for more replicas.
+        """
         if short := self._without_spare():
-            names = ", ".join(count.service.name for count in short)
+            names, cure = ", ".join(count.service.name for count in short), "; ".join(map(_cure, short))
+            if not any(count.is_last(host) for count in short for host in count.replicas):
+                cure += f". To release it anyway, lower or remove its label {MIN_REPLICAS}"
             raise ClusterError(
                 f"{names} was not released, because that may leave too few healthy replicas",
-                seen=_describe(short),
-                next_step=f"{'; '.join(map(_cure, short))}. To release it anyway, lower or remove its label "
-                f"{MIN_REPLICAS}",
+                seen=f"{stall.what}: {stall.seen}" if stall else _describe(short),
+                next_step=with_longer_wait(cure, checkups_of(short)) if stall else cure,
             )
 
     def _without_spare(self) -> list[Redundancy]:

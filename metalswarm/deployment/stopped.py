@@ -24,7 +24,7 @@ def retried_in(environment: Mapping[str, str]) -> frozenset[str]:
 
 def blames_version(failures: Collection[ServiceState]) -> bool:
     """Return True if all failures are those of containers. A container may also exit because its database is gone."""
-    return bool(failures) and all(_OWN_FAULT.search(state.cause) for state in failures)
+    return bool(failures) and all(_OWN_FAULT.search(state.cause) and not state.next_step for state in failures)
 
 
 def retry_command(stacks: Collection[str]) -> str:

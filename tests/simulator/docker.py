@@ -64,8 +64,10 @@ def _local(world: World, host: Host, method: str, path: str, params: dict[str, A
                 for one in host.containers.values()
             ]
         case "GET", "containers", id_, "json":
-            is_healthy = _found(host.containers.get(id_)).is_healthy(host, world.clock.now)
-            return {"State": {"Status": "running", "Health": {"Status": "healthy" if is_healthy else "starting"}}}
+            return _inspected(host, _found(host.containers.get(id_)), world.clock.now)
+        case "GET", "containers", id_, "stats":
+            network = {"rx_bytes": _found(host.containers.get(id_)).copied(host, world.clock.now), "tx_bytes": 0}
+            return {"networks": {"eth0": network}, "blkio_stats": {}, "cpu_stats": {"cpu_usage": {"total_usage": 0}}}
         case "GET", "networks", _:
             listed = [_endpoint(one) for one in host.containers.values() if one.is_listed]
             attached = {id_: _endpoint(one) for id_, one in host.containers.items()}
@@ -107,6 +109,21 @@ def _local(world: World, host: Host, method: str, path: str, params: dict[str, A
         case _:
             return _managed(leading(host), method, path, params, body)
     return None
+
+
+def _inspected(host: Host, container: Container, now: float) -> dict[str, Any]:
+    """A health check runs every five seconds."""
+    log = [
+        {
+            "End": f"{date_of(int(at))}Z",
+            "ExitCode": int(not container.is_healthy(host, at)),
+            "Output": host.says.format(copied=container.copied(host, at)),
+        }
+        for at in (now - age for age in range(20, -1, -5))
+        if at > container.started_at
+    ]
+    health = {"Status": "healthy" if container.is_healthy(host, now) else "starting", "Log": log}
+    return {"State": {"Status": "running", "StartedAt": f"{date_of(int(container.started_at))}Z", "Health": health}}
 
 
 def _mounts(container: Container) -> list[dict[str, Any]]:

@@ -53,12 +53,17 @@ class Container:
     single: bool
     slot: int
     stops_at: float | None = None
+    started_at: float = 0.0
     healthy_at: float | None = None
     is_listed: bool = False
     anonymous: dict[str, str] = field(default_factory=dict)
 
     def is_healthy(self, host: Host, now: float) -> bool:
         return self.healthy_at is None or (self.healthy_at <= now and STALLED not in host.faults)
+
+    def copied(self, host: Host, at: float) -> int:
+        """Return the bytes that it had received at a time. A stalled replica gets none."""
+        return 0 if STALLED in host.faults else int((min(at, self.healthy_at or 0.0) - self.started_at) * MIB)
 
 
 @dataclass(eq=False)
@@ -73,7 +78,8 @@ class Host:
     :ivar broken: error with which every container fails to start.
     :ivar breaks: value of `broken` after its next boot.
     :ivar faults: `sources` (of packages) are unreachable, an `upgrade` fails before its first change, `logins` of other
-        hosts are refused, `saves` of images fail.
+        hosts are refused, `saves` of images fail, the `overlay` network is lost.
+    :ivar says: output of the health checks of its containers. `{copied}` stands for :meth:`Container.copied`.
     :ivar volumes: directories by volume and name.
     :ivar engine: Docker Engine is installed and enabled.
     :ivar running: Docker Engine runs.
@@ -94,6 +100,7 @@ class Host:
     broken: str = ""
     breaks: str = ""
     faults: set[str] = field(default_factory=set)
+    says: str = ""
     downloaded: str = ""
     capacity: int = 1024 * MIB
     files: dict[str, bytes] = field(default_factory=dict)

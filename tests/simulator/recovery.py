@@ -28,7 +28,7 @@ _STEPS = {
     r"refused: shop\w*.yml.* matches no host": ["place a any", "up"],
     r"refused: blog\w*.yml.* matches no host": ["place b any", "up"],
     r"refused: hosts.(n\d+).fence .* needs an eviction": [r"bring-back \1", "up"],
-    r"^repair the replica of data_pg": ["repair", "revert", "up refresh", "catch-up"],
+    r"^(repair the replica of|read `metalswarm logs) data_pg": ["repair", "revert", "up refresh", "catch-up"],
     r"^add a host that can run data_pg": ["minimum 0", "up"],
     r"service `pg` in data.yml|data_pg": ["minimum 0", "pg-version", "up"],
     r"^correct `placement` of shop": ["place a any", "up"],

@@ -333,7 +333,7 @@ def test_two_hosts_that_are_needed_do_not_wait_for_each_others_return(start, see
 def test_a_label_of_the_same_update_protects_the_copies(user, seed):
     user.play("minimum 0; up; stall n2; stall n4")
     user.world.clock.random.seed(seed)
-    errors = user.is_refused("minimum 2; reinstall n3; up")
+    errors = user.is_refused("minimum 2; force n3; reinstall n3; up")
     assert "one of its last copies on n3" in errors
 
 

@@ -342,6 +342,11 @@ def _remove_member(ctx: Context, spec: Any, *, destroying_cluster: bool, leave: 
             ssh.host.consul = False
 
 
+@_replaces("commands.doctor.overlay.probe_overlay")
+def _probe_overlay(ctx: Context, cluster: Any, *hosts: str) -> bool:
+    return not any("overlay" in now.world.hosts[host].faults for host in hosts)
+
+
 @_replaces("consul.state.observe_member")
 def _observe_member(ctx: Context, spec: Any) -> MemberStatus:
     host = _connect(ctx, spec.access, 15).host

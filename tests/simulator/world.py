@@ -124,7 +124,7 @@ class World:
     def start(self, host: Host, container: Container) -> None:
         self.log(f"{host.name}: {container.service} starts")
         self.ledger.check_start(host, container)
-        host.containers[container.task] = container
+        host.containers[container.task], container.started_at = container, self.clock.now
         self.ledger.write(host, container)
 
     def stop(self, host: Host, container: Container) -> None:

@@ -114,10 +114,10 @@ class Listing:
                     task=task,
                 )
 
-    def running(self, service: Entry, index: int | None) -> Container:
-        """Return the container of this replica, or the first one that runs."""
+    def running(self, service: Entry, index: int | None, host: str | None = None) -> Container:
+        """Return the first container that runs, of this replica and on this host if they are given."""
         for container in self.containers(service):
-            if container.is_running and index in (None, container.index):
+            if container.is_running and index in (None, container.index) and host in (None, container.host):
                 return container
         name = name_of(service)
         if SCHEDULE_LABEL in labels_of(service):
@@ -125,7 +125,8 @@ class Listing:
                 f"job {name} has a container only during a scheduled run",
                 next_step=f"use `metalswarm run {name} sh`, which opens a shell in a new container",
             )
+        what = f"service {name} has no running replica {index}" if index else f"service {name} is not running"
         raise ClusterError(
-            f"service {name} has no running replica {index}" if index else f"service {name} is not running",
+            f"{what} on {host}" if host else what,
             next_step=f"run `metalswarm ps --all {name}`, which shows its tasks. `metalswarm run` starts a new one",
         )

@@ -7,14 +7,15 @@ from dataclasses import dataclass
 
 from metalswarm.advice import on_host, restart_docker
 from metalswarm.context import Context
+from metalswarm.host.connection import connect
 from metalswarm.host.firewall import Filter, find_peer, member_addresses, needed_ports, observe_filter, open_advice
 from metalswarm.host.plan import Shortfall
 from metalswarm.host.script import HostScript
 from metalswarm.settings.spec import ClusterSpec
 from metalswarm.ssh.session import Ssh
-from metalswarm.wait import Pending, wait_until
+from metalswarm.wait import LOOK_SECONDS, Pending, wait_until
 
-__all__ = ["End", "check_overlay", "judge_overlay"]
+__all__ = ["End", "check_overlay", "judge_overlay", "probe_overlay"]
 
 # Bytes that an overlay adds to each packet over IPv4, and that IP and UDP add to their payload.
 _VXLAN, _HEADERS = 50, 28
@@ -71,8 +72,8 @@ def check_overlay(ctx: Context, ssh: Ssh) -> Shortfall | None:
     sizes = ("1", str(source.mtu - _HEADERS))
 
     def know_each_other() -> bool | Pending:
-        lacking = (one.script(_LACKS, other.filter.address).stdout for one, other in ((peer, target), (ssh, source)))
-        return Pending("Swarm's gossip has not connected them yet", last=False) if any(lacking) else True
+        is_known = _are_known(peer, source, ssh, target)
+        return is_known or Pending("Swarm's gossip has not connected them yet", last=False)
 
     what = f"{source.host} and {target.host} know each other's overlay address"
     if not wait_until(what, know_each_other, deadline=ctx.run.deadline(_GOSSIP_SECONDS), interval=2):
@@ -83,6 +84,22 @@ def check_overlay(ctx: Context, ssh: Ssh) -> Shortfall | None:
     arrived = _SEND.run(peer, _SANDBOX, target.address, *sizes).split()
     members = () if arrived else member_addresses(ctx, cluster.id)
     return judge_overlay(cluster, source, target, members, small=sizes[0] in arrived, full=sizes[1] in arrived)
+
+
+def probe_overlay(ctx: Context, cluster: ClusterSpec, first: str, second: str) -> bool | None:
+    """Return True if a small packet between two hosts is answered, without waiting for Swarm's gossip.
+
+    :returns: None if one of them has no ingress network, or does not know the other one yet.
+    """
+    peer, ssh = (connect(ctx, host, LOOK_SECONDS, is_quiet=True) for host in (first, second))
+    source, target = (_observe(ctx, each, cluster) for each in (peer, ssh))
+    if source is None or target is None or not _are_known(peer, source, ssh, target):
+        return None
+    return bool(_SEND.run(peer, _SANDBOX, target.address, "1").split())
+
+
+def _are_known(peer: Ssh, source: End, ssh: Ssh, target: End) -> bool:
+    return not any(one.script(_LACKS, other.filter.address).stdout for one, other in ((peer, target), (ssh, source)))
 
 
 def _observe(ctx: Context, ssh: Ssh, cluster: ClusterSpec) -> End | None:

@@ -11,6 +11,7 @@ from metalswarm.commands.status.stacks import Problem, StackStatus
 from metalswarm.commands.status.upkeep import merged
 from metalswarm.features.status import FeatureStatus
 from metalswarm.pki.expiry import Expiry
+from metalswarm.swarm.health.checkup import Checkup, with_conditions
 from metalswarm.volumes.inspecting.status import VolumeStatus
 
 LAYERS = ("power", "ready", "engine", "consul", "swarm", "manager")
@@ -20,6 +21,8 @@ NOT_ASKED = Check("-", None)
 _NO_ENGINE = ("stopped", "none", "silent", "no answer")
 # End of the state of a Consul agent that runs, while its host's swarm node does not.
 NODE_FAILS = "node not passing"
+# End of the state of a swarm node that is ready, while its containers reach no others.
+NO_OVERLAY = "no overlay"
 
 
 @dataclass(frozen=True)
@@ -130,6 +133,12 @@ class Findings:
     def upkeep(self) -> tuple[Problem, ...]:
         """Certificates that expire soon, and pending fixes. A running update may be about to cure them."""
         return () if self.updating else merged({name: host.upkeep for name, host in self.hosts.items()})
+
+    @property
+    def conditions(self) -> list[Checkup]:
+        """The tasks of services in the settings whose health checks state a condition, the worst first."""
+        services = (service for stack in self.stacks if stack.in_settings for service in stack.services)
+        return with_conditions(one for service in services for one in service.conditions)
 
     @property
     def problems(self) -> tuple[Problem, ...]:

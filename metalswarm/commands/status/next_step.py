@@ -10,9 +10,10 @@ from metalswarm.advice import UP
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.quorum import majority
 from metalswarm.cluster.verdict import Check
-from metalswarm.commands.status.findings import Findings, HostStatus
+from metalswarm.commands.status.findings import NO_OVERLAY, Findings, HostStatus
 from metalswarm.machine.unsaved import continue_installation
 from metalswarm.settings.validate import natural
+from metalswarm.swarm.health.checkup import look_into
 
 __all__ = ["UP", "Presence", "choose_next_step", "lost_majority"]
 
@@ -47,7 +48,7 @@ def choose_next_step(found: Findings) -> str:
     if found.good:
         return _failing_hardware(found)
     if found.updating:
-        return _wait_for_update(found)
+        return _decision(found) or _wait_for_update(found)
     step = _applied(next(filter(None, _steps(found))))
     # Pulumi refuses an update as long as it is locked.
     return step.replace("run `pulumi up", "run `pulumi cancel` and `pulumi up", 1) if found.locked else step
@@ -88,6 +89,15 @@ def lost_majority(servers: Mapping[str, Presence]) -> tuple[str, ...]:
     return gone if is_lost and Presence.ANSWERS in servers.values() else ()
 
 
+def _decision(found: Findings) -> str:
+    """Return the step for a service that only a person can help. No update does that."""
+    for one in found.conditions:
+        if one.stated.is_decision:
+            cure = one.stated.cure or look_into(one.service, [one.host])
+            return f"{cure}. {one.service} on {one.host} waits for this decision, which no update makes"
+    return ""
+
+
 def _wait_for_update(found: Findings) -> str:
     """Say that an update runs, and what it has not finished yet."""
     left: dict[str, list[str]] = {}
@@ -119,6 +129,9 @@ def _steps(found: Findings) -> Iterator[str]:
         # This step hides those below, and the rollout may wait for a host that only a refresh repairs.
         yield f"{UP}, which brings {names} to the present configuration: {why}"
     yield _switched(hosts)
+    # Its repair loses nothing, and may make a decision needless.
+    yield from (host.swarm.next_step for host in hosts if host.swarm.state.endswith(NO_OVERLAY))
+    yield _decision(found)
     yield from _silent(hosts)
     # Without its BMC, nothing tells why a host is unreachable.
     yield from (host.power.next_step for host in hosts if host.power.state == "no jump host" and not host.ready.good)

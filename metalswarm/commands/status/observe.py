@@ -16,11 +16,13 @@ from metalswarm.commands.status.ask_host import (
     show_installation,
     try_ask,
 )
+from metalswarm.commands.status.checkups import read_all_checkups
 from metalswarm.commands.status.evicted import running_check
 from metalswarm.commands.status.hardware import QUICK_SECONDS, complete_health
 from metalswarm.commands.status.host_certificates import accepting_check, expired_check
 from metalswarm.commands.status.last_update import DeployedService
 from metalswarm.commands.status.next_step import UP, lost_majority
+from metalswarm.commands.status.overlay import find_cut_off, without_overlay
 from metalswarm.commands.status.parallel import ask_all
 from metalswarm.commands.status.portainer import PortainerStatus, observe_portainer
 from metalswarm.commands.status.report import (
@@ -86,6 +88,7 @@ class _ClusterAnswers:
     """Answers of one cluster.
 
     :ivar settings: those that its swarm has had since its creation.
+    :ivar cut_off: the hosts that have lost the overlay network, each with those that it does not reach.
     """
 
     consul: Answer[dict[str, CatalogMember]] = field(default_factory=Answer)
@@ -96,6 +99,7 @@ class _ClusterAnswers:
     portainer: PortainerStatus = field(default_factory=PortainerStatus)
     volumes: tuple[VolumeStatus, ...] = ()
     features: tuple[FeatureStatus, ...] = ()
+    cut_off: Mapping[str, list[str]] = field(default_factory=dict)
 
 
 def observe_fleet(
@@ -128,7 +132,8 @@ def observe_fleet(
 
     def ask_features(ctx: Context, cluster: ClusterSpec) -> _ClusterAnswers:
         # A feature may need a host that was not asked, such as a keeper of backups.
-        return _with_features(_only(ctx, fleet.hosts.keys() - hosts.silent), fleet, cluster, answers[cluster.id])
+        found = _with_features(_only(ctx, fleet.hosts.keys() - hosts.silent), fleet, cluster, answers[cluster.id])
+        return found if updating else _with_overlay(ctx, cluster, found, hosts.answering)
 
     # Sensors are read only now, so that they take no BMC session from the reading of a power state.
     visits = {host.name: hosts.of(host.name).visit for host in shown if host.bmc and not host.hold}
@@ -185,12 +190,24 @@ def _with_features(ctx: Context, fleet: Fleet, cluster: ClusterSpec, answers: _C
     return replace(answers, volumes=volumes, features=features)
 
 
+def _with_overlay(
+    ctx: Context, cluster: ClusterSpec, answers: _ClusterAnswers, answering: Collection[str]
+) -> _ClusterAnswers:
+    """Test the overlay network if a service is faulty, because the fault may be that of another host."""
+    if not any(service.error for stack in answers.stacks if stack.in_settings for service in stack.services):
+        return answers
+    hosts = sorted({node.host for node in answers.swarm.value or () if node.ready and node.host in answering})
+    return replace(answers, cut_off=find_cut_off(ctx, cluster, hosts))
+
+
 def _host_row(fleet: Fleet, host: HostSpec, hosts: _AskedHosts, clusters: Mapping[str, _ClusterAnswers]) -> HostStatus:
     cluster = _ClusterAnswers()
     if host.cluster:
         too_late = Answer[Any](None, f"not examined within {_CLUSTERS_SECONDS:.0f} s")
         cluster = clusters.get(host.cluster, _ClusterAnswers(consul=too_late, swarm=too_late, manager=too_late))
     row = _observe_host(host, hosts.of(host.name), cluster)
+    if host.cluster and row.swarm.good and (peers := cluster.cut_off.get(host.name)):
+        row = replace(row, swarm=without_overlay(row.swarm, fleet.clusters[host.cluster], host.name, peers))
     return _with_doubts(fleet, row, hosts.answers.get(host.name), cluster.swarm.value)
 
 
@@ -323,7 +340,8 @@ def _read_services(
     every = [task for own in tasks.values() for task in own]
     minimums = {str(entry["Spec"]["Name"]): minimum_of(entry) for entry in seen.entries}
     counts = count_replicas(ctx, minimums, seen.entries, every, seen.nodes)
-    ailing = find_ailing(ctx, api, every)  # skips the tasks that the count has seen working
+    checkups = read_all_checkups(ctx, seen, tasks, counts)
+    ailing = find_ailing(ctx, api, every)  # skips the tasks that the checkups have seen working
     return replace(
         seen,
         tasks={service: as_starting(own, ailing) for service, own in tasks.items()},
@@ -332,6 +350,7 @@ def _read_services(
         closed_ports=port_problems(ctx, cluster.id, api, seen.entries),
         redundancy={count.service.name: count for count in counts},
         unlisted=describe_unlisted(ailing),
+        checkups={checkup.task: checkup for checkup in checkups},
     )
 
 

@@ -56,7 +56,9 @@ class FleetStatus(Findings):
     @property
     def next_step(self) -> str:
         """The cure of the worst cause; empty if nothing needs a repair."""
-        step = self.complete_advice(choose_next_step(self))
+        return self.completed(self.complete_advice(choose_next_step(self)))
+
+    def completed(self, step: str) -> str:
         return naming_stack(step, self.stack) if self.stack else step
 
     def to_dict(self) -> dict[str, Any]:

@@ -14,12 +14,14 @@ from metalswarm.cluster.verdict import Check
 from metalswarm.commands.status.last_update import DeployedService
 from metalswarm.compose.syntax.names import WORKLOADS
 from metalswarm.deployment.stopped import retry_command
+from metalswarm.swarm.health.checkup import Checkup, look_into, stated_cure, with_conditions
+from metalswarm.swarm.health.state import Health
 from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
-from metalswarm.swarm.supervision.advice import SwarmServices, advise, missing_hosts
+from metalswarm.swarm.supervision.advice import SwarmServices, advise, await_swarm, missing_hosts
 from metalswarm.swarm.supervision.shortage import Shortage, find_shortage
 from metalswarm.swarm.tasks.placement import Task, cause_of
-from metalswarm.swarm.tasks.restarts import count_restarts, find_crash_loop, last_return
-from metalswarm.swarm.tasks.service_state import Phase, ServiceState, changed_at, examine_service, is_job
+from metalswarm.swarm.tasks.restarts import count_restarts, find_crash_loop, last_return, without_past_errors
+from metalswarm.swarm.tasks.service_state import STOPPED, Phase, ServiceState, changed_at, examine_service, is_job
 
 __all__ = ["Problem", "ServiceStatus", "StackStatus", "SwarmServices", "compare_stacks"]
 
@@ -37,6 +39,7 @@ class ServiceStatus:
     :ivar image: without its digest.
     :ivar shortage: None if its tasks have nodes.
     :ivar restarts: failed tasks that Swarm has replaced in the last hour.
+    :ivar conditions: the tasks whose health checks state one, the worst first.
     """
 
     name: str
@@ -50,6 +53,7 @@ class ServiceStatus:
     restarts: int = 0
     schedule: str = ""
     warning: str = ""
+    conditions: tuple[Checkup, ...] = ()
 
     def problems(self) -> Iterator[Problem]:
         if self.error:
@@ -60,7 +64,13 @@ class ServiceStatus:
     def to_dict(self) -> dict[str, Any]:
         known = {"name": self.name, "running": self.running, "wanted": self.wanted}
         optional = ("error", "next_step", "by_hand", "restarts", "warning")
-        return known | {key: value for key in optional if (value := getattr(self, key))}
+        conditions = [
+            {"host": one.host, "condition": said.condition, "decision": said.is_decision, "next_step": said.cure}
+            for one in self.conditions
+            for said in [one.stated]
+        ]
+        values = {key: getattr(self, key) for key in optional} | {"conditions": conditions}
+        return known | {key: value for key, value in values.items() if value}
 
 
 @dataclass(frozen=True)
@@ -170,7 +180,7 @@ def compare_stacks(
         if stack := _stack_of(entry):
             status = _with_restarts(_service(entry, seen, deployed), entry, seen, now or datetime.now(UTC))
             status = _with_closed_ports(_with_missing_image(_with_unlisted(status, seen), seen), seen)
-            found.setdefault(stack, []).append(_with_redundancy(status, seen))
+            found.setdefault(stack, []).append(_with_redundancy(_with_checkups(status, entry, seen), seen))
     for name in sorted(deployed.keys() - {_name(entry) for entry in seen.entries}):
         # The name of a stack may have the character _ too.
         if owners := [stack for stack in wanted if name.startswith(f"{stack}_")]:
@@ -185,17 +195,18 @@ def compare_stacks(
 def _service(entry: Mapping[str, Any], seen: SwarmServices, deployed: Mapping[str, DeployedService]) -> ServiceStatus:
     name = _name(entry)
     missing = missing_hosts(entry, seen)
-    tasks = seen.tasks.get(str(entry["ID"]), ())
+    tasks = _present_tasks(entry, seen)
     state = examine_service(entry, tasks, seen.nodes, missing)
     # After an update, the tasks of global services start on new hosts.
     starts = state.phase is Phase.STARTS and not state.cause and not missing
+    restarts = starts and tasks != [*seen.tasks.get(str(entry["ID"]), ())]
     is_changed = name in deployed and seen.digests.get(name) != deployed[name].digest
     if missing and not state.cause:
         next_step = f"{UP}: it starts the service {name} on {names_in_short(missing)}"
     elif _has_recovered(entry, state, tasks):
         next_step = f"{UP}: it finishes the paused update of {name}. If that fails, {advise(seen, name, state.cause)}"
     elif starts or not state.problem:
-        next_step = ""
+        next_step = _await_start(name) if restarts else ""
     elif is_changed:  # the change may be the cause, and then the file needs no correction
         next_step = f"{UP}: it restores the service {name}"
     else:
@@ -204,12 +215,47 @@ def _service(entry: Mapping[str, Any], seen: SwarmServices, deployed: Mapping[st
         name,
         running=state.running,
         wanted=state.wanted,
-        error="" if starts else str(state),
+        error="" if starts and not restarts else str(state),
         next_step=next_step,
         by_hand="changed" if is_changed else "",
         image=str(_container(entry).get("Image") or "").partition("@")[0],
         shortage=find_shortage(entry, tasks, seen),
         schedule=schedule_of(entry["Spec"]),
+    )
+
+
+def _await_start(name: str) -> str:
+    return await_swarm(f"starting a task of {name} again")
+
+
+def _present_tasks(entry: Mapping[str, Any], seen: SwarmServices) -> list[Task]:
+    """Return a service's tasks without the errors that are over. The error that has stopped an update still counts."""
+    tasks = seen.tasks.get(str(entry["ID"]), ())
+    if is_job(entry) or (entry.get("UpdateStatus") or {}).get("State") in STOPPED:
+        return [*tasks]
+    started = [one for one in _checkups(entry, seen) if one.health is Health.STARTING]
+    judged = {one.task for one in started if one.is_stuck or one.condition or one.is_advancing}
+    return without_past_errors(tasks, {one.task for one in started}, judged)
+
+
+def _checkups(entry: Mapping[str, Any], seen: SwarmServices) -> list[Checkup]:
+    return [seen.checkups[task.id] for task in seen.tasks.get(str(entry["ID"]), ()) if task.id in seen.checkups]
+
+
+def _with_checkups(status: ServiceStatus, entry: Mapping[str, Any], seen: SwarmServices) -> ServiceStatus:
+    """Add the conditions that its health checks state, and the tasks that are stuck in their start."""
+    checkups = _checkups(entry, seen)
+    conditions = with_conditions(checkups)
+    if not (troubled := [*conditions, *(one for one in checkups if one.is_stuck)]):
+        return status
+    other = "" if status.next_step == _await_start(status.name) else status.next_step
+    count = seen.redundancy.get(status.name)
+    cure = count.cure if count and not count.has_spare else look_into(status.name, {one.host for one in troubled})
+    return replace(
+        status,
+        error="; ".join(filter(None, (status.error, *(one.standstill for one in troubled)))),
+        next_step=stated_cure(conditions) or other or cure,
+        conditions=tuple(conditions),
     )
 
 

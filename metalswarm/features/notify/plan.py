@@ -12,8 +12,8 @@ from metalswarm.features.timers.plan import TimerFeature
 PROGRAM = TimerProgram(
     NAME,
     "Post the faults of the cluster to its webhook",
-    ("alerts", "certificates", "faults", "routes", "webhook"),
-    ("pki/renewal",),
+    ("alerts", "certificates", "conditions", "faults", "routes", "webhook"),
+    ("cluster/statement", "masking", "pki/renewal"),
 )
 
 

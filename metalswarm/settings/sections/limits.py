@@ -122,6 +122,7 @@ class Deadlines(Setting):
     :ivar evict: the answer of a leaving host; then, for at least 60 s, its cluster's report that it is down.
     :ivar job: the jobs of a release; also each build of an image.
     :ivar move: a volume move, or the wait for a replica of a service with `metalswarm.min-replicas`.
+    :ivar stall: the wait for starting tasks that make no progress, however long `move` or their `start_period` is.
     :ivar network: confirmation of a network or firewall change, after which the host rolls back.
     """
 
@@ -142,6 +143,7 @@ class Deadlines(Setting):
     job: Duration = 3600
     move: Duration = 21600
     network: Duration = 120
+    stall: Duration = 300
 
     def __post_init__(self) -> None:
         # An error says which setting to increase.

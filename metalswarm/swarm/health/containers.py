@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
-from functools import cache
+from dataclasses import replace
+from functools import cache, partial
 from typing import Any
 
+from metalswarm.cluster.statement import has_check
 from metalswarm.consul.connect import reachable_hosts
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import Cancelled, MetalError
 from metalswarm.host.connection import connect
 from metalswarm.parallel import in_parallel
+from metalswarm.swarm.health.checkup import Checkup, Usage
 from metalswarm.swarm.health.state import (
+    SERVICE_LABEL,
     Health,
     checked_endpoints,
     has_failed_last_check,
@@ -21,6 +25,10 @@ from metalswarm.swarm.health.state import (
     lacks_endpoint,
     task_in,
 )
+from metalswarm.swarm.tasks.task_errors import masked_task_output
+
+_Entry = Mapping[str, Any]
+_Examine = Callable[[DockerApi, Checkup, _Entry], Checkup]
 
 _TIMEOUT_SECONDS = 10.0
 
@@ -29,54 +37,76 @@ class WorkingTasks(set[str]):
     """The IDs of the tasks that this run has seen working. Swarm itself ends such a task when it turns unhealthy."""
 
 
-def read_health(ctx: Context, hosts: Mapping[str, str], *, is_strict: bool = False) -> dict[str, Health]:
+def read_health(ctx: Context, hosts: Mapping[str, str]) -> dict[str, Health]:
     """Return the health of running tasks by ID. It is unknown on a host that is on hold or does not answer.
 
     :param hosts: the host of each task.
-    :param is_strict: a container must also have passed its last health check.
     """
+    return {one.task: one.health for one in _ask_hosts(ctx, hosts, lambda _api, checkup, _container: checkup)}
 
-    def ask(host: str) -> dict[str, Health]:
+
+def read_checkups(ctx: Context, hosts: Mapping[str, str]) -> list[Checkup]:
+    """Also read the results of the health checks. A container is only healthy if it has passed the latest one."""
+
+    def examine(api: DockerApi, checkup: Checkup, container: _Entry) -> Checkup:
+        if not has_check(container):
+            return checkup
+        answer = api.request("GET", f"/containers/{container['Id']}/json")
+        if answer.is_error:
+            return replace(checkup, health=Health.UNKNOWN)
+        inspected, mask = answer.json(), partial(masked_task_output, ctx, host=checkup.host)
+        checkup = checkup.with_checks(inspected, mask, _cluster_option(ctx, checkup.host))
+        if checkup.health is Health.HEALTHY and has_failed_last_check(inspected):
+            return replace(checkup, health=Health.FAILING)
+        if checkup.health is not Health.STARTING or checkup.is_stating:
+            return checkup
+        stats = api.request("GET", f"/containers/{container['Id']}/stats", params={"stream": "0", "one-shot": "1"})
+        return checkup if stats.is_error else replace(checkup, usage=Usage.of(stats.json(), ctx.run.clock()))
+
+    return _ask_hosts(ctx, hosts, examine)
+
+
+def _cluster_option(ctx: Context, host: str) -> tuple[str, ...]:
+    member, clusters = ctx.fleet.hosts.get(host), ctx.fleet.clusters
+    return ("--cluster", clusters[member.cluster].name) if member and member.cluster and len(clusters) > 1 else ()
+
+
+def _ask_hosts(ctx: Context, hosts: Mapping[str, str], examine: _Examine) -> list[Checkup]:
+    def ask(host: str) -> dict[str, Checkup]:
         try:
             with open_engine(ctx, host) as api:
-                return _read(api, {task for task, where in hosts.items() if where == host}, is_strict=is_strict)
+                return _read(api, host, {task for task, where in hosts.items() if where == host}, examine)
         except Cancelled:
             raise
         except MetalError:
             return {}
 
     answers = in_parallel(ask, reachable_hosts(ctx, sorted({*hosts.values()})))
-    health = {task: answers.get(host, {}).get(task, Health.UNKNOWN) for task, host in hosts.items()}
-    ctx.shared(WorkingTasks).update(task for task in health if health[task] is Health.HEALTHY)
-    return health
+    found = [answers.get(host, {}).get(task) or Checkup(task, "", host, Health.UNKNOWN) for task, host in hosts.items()]
+    ctx.shared(WorkingTasks).update(one.task for one in found if one.health is Health.HEALTHY)
+    return found
 
 
-def _read(api: DockerApi, tasks: Collection[str], *, is_strict: bool) -> dict[str, Health]:
+def _read(api: DockerApi, host: str, tasks: Collection[str], examine: _Examine) -> dict[str, Checkup]:
     @cache
-    def inspect(network: str) -> Mapping[str, Any] | None:
+    def inspect(network: str) -> _Entry | None:
         answer = api.request("GET", f"/networks/{network}", params={"verbose": "true"})
         return None if answer.is_error else answer.json()
 
-    def judge(container: Mapping[str, Any]) -> Health:
+    def judge(container: _Entry) -> Health:
         for network, endpoint in checked_endpoints(container).items():
             if (seen := inspect(network)) is None:
                 return Health.UNKNOWN
             if lacks_endpoint(seen, endpoint):
                 return Health.UNLISTED
-        health = health_of(container)
-        if is_strict and health is Health.HEALTHY:
-            return _read_last_check(api, container["Id"])
-        return health
+        return health_of(container)
 
-    containers = {task_in(container): container for container in api.containers()}
-    return {task: judge(containers[task]) if task in containers else Health.MISSING for task in tasks}
-
-
-def _read_last_check(api: DockerApi, container: str) -> Health:
-    answer = api.request("GET", f"/containers/{container}/json")
-    if answer.is_error:
-        return Health.UNKNOWN
-    return Health.FAILING if has_failed_last_check(answer.json()) else Health.HEALTHY
+    found = {task: Checkup(task, "", host, Health.MISSING) for task in tasks}
+    for container in api.containers():
+        if (task := task_in(container)) in found:
+            service = container["Labels"].get(SERVICE_LABEL, "")
+            found[task] = examine(api, Checkup(task, service, host, judge(container)), container)
+    return found
 
 
 def find_container(api: DockerApi, task: str) -> str:

@@ -13,6 +13,7 @@ from metalswarm.swarm.tasks.restarts import is_endless
 _Entry = Mapping[str, Any]
 
 TASK_LABEL = "com.docker.swarm.task.id"
+SERVICE_LABEL = "com.docker.swarm.service.name"
 
 
 class Health(StrEnum):

@@ -18,7 +18,7 @@ from metalswarm.swarm.health.state import task_in
 from metalswarm.swarm.health.tasks import TaskHealth
 from metalswarm.swarm.membership.needed import refuse_needed, returns
 from metalswarm.swarm.membership.nodes import change
-from metalswarm.swarm.redundancy.guard import ReplicaGuard, await_replicas
+from metalswarm.swarm.redundancy.guard import Awaited, ReplicaGuard, await_replicas
 from metalswarm.swarm.redundancy.observe import read_redundancy
 from metalswarm.swarm.spec import DRAINED_LABEL, NodeSpec, SwarmRecord
 from metalswarm.swarm.state import node_of, observe_view, read_node
@@ -133,13 +133,14 @@ def await_moved_replicas(
     """
     health = TaskHealth(ctx)
 
-    def describe() -> str:
+    def awaited() -> Awaited:
         counts = (count for count in read_redundancy(ctx, cluster, manager) if count.service.replicas)
-        awaited = {count.service.name for count in counts if count.under_way or not deadline.passed}
-        tasks = _tasks(manager, node, steady, health) if awaited else []
-        return _shown([task for task in tasks if task.service in awaited and not task.homeless])
+        moving = {count.service.name: count for count in counts if count.under_way or not deadline.passed}
+        tasks = _tasks(manager, node, steady, health) if moving else []
+        tasks = [task for task in tasks if task.service in moving and not task.homeless]
+        return Awaited([moving[name] for name in sorted({task.service for task in tasks})], _shown(tasks))
 
-    await_replicas(ctx, "its replicas are healthy on other nodes", describe, host=host)
+    await_replicas(ctx, cluster, "its replicas are healthy on other nodes", awaited, host=host)
 
 
 def _release(manager: DockerApi, stuck: Sequence[Stuck], host: str) -> str:

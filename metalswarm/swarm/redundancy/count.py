@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from metalswarm.compose.services.min_replicas import healthy_replicas
+from metalswarm.swarm.health.checkup import Checkup, look_into, stated_cure
 from metalswarm.swarm.health.state import Health
 from metalswarm.swarm.tasks.placement import NodeCandidate, Service, Task, fits, place_of
 from metalswarm.swarm.tasks.service_state import ATTEMPTS, Phase, ServiceState
@@ -16,6 +17,7 @@ _UNDER_WAY = ("assigned", "accepted", "preparing", "ready", "starting")
 
 MAY_WORK = (Health.HEALTHY, Health.UNKNOWN, Health.FAILING)
 """States of a replica that must not be stopped as a broken one. One failed check may be a passing fault."""
+_USABLE = (Health.HEALTHY, Health.FAILING, Health.UNLISTED)
 
 
 @dataclass(frozen=True)
@@ -32,6 +34,7 @@ class Redundancy:
     replicas: Mapping[str, Health]
     is_updating: bool = False
     can_restart: bool = True
+    checkups: Sequence[Checkup] = ()
 
     def hosts(self, *states: Health, without: str = "") -> frozenset[str]:
         return frozenset(host for host, health in self.replicas.items() if health in states and host != without)
@@ -43,6 +46,13 @@ class Redundancy:
     def needs(self, host: str) -> bool:
         """Return True if the host's replica must not stop. A broken replica is never needed."""
         return host in self.hosts(*MAY_WORK) and not self.holds_without(host)
+
+    def is_last(self, host: str) -> bool:
+        """Return True if no other host has a replica that is as good, so that no advice may stop or erase this one."""
+        rivals = self.hosts(*_USABLE, without=host)
+        if host in self.hosts(*_USABLE):
+            return not rivals
+        return host in self.hosts(Health.STARTING) and not (rivals or self.hosts(Health.STARTING, without=host))
 
     @property
     def has_spare(self) -> bool:
@@ -74,13 +84,25 @@ class Redundancy:
 
     @property
     def cure(self) -> str:
-        """The way to more healthy replicas."""
+        """The way to more healthy replicas. Below the minimum, a broken replica may have the only current data."""
         name = self.service.name
+        if cure := stated_cure(self.checkups):
+            return cure
         if self.hosts(Health.UNLISTED):
             return f"run `metalswarm status`, which has the cure for the replica of {name} that {Health.UNLISTED}"
-        if ailing := sorted(self.hosts(Health.STARTING, Health.FAILING, Health.MISSING)):
+        ailing = self.hosts(Health.STARTING, Health.FAILING, Health.MISSING)
+        where = ", ".join(sorted(ailing))
+        if ailing and ailing <= {one.host for one in self.checkups if one.is_advancing}:
+            return f"wait until the replica of {name} on {where} is healthy: it is making progress"
+        if ailing and len(self.hosts(Health.HEALTHY)) < self.minimum:
+            holders = ", ".join(sorted(ailing | self.hosts(Health.HEALTHY)))
             return (
-                f"repair the replica of {name} on {', '.join(ailing)}, or wait until it is healthy. "
+                f"{look_into(name, ailing)}. Do not restart, remove or reinstall {holders}, where the only current "
+                "data may be"
+            )
+        if ailing:
+            return (
+                f"repair the replica of {name} on {where}, or wait until it is healthy. "
                 f"`metalswarm logs {name}` shows its output"
             )
         away = sorted(self.hosts(Health.UNKNOWN, Health.AWAY))

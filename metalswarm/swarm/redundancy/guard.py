@@ -9,12 +9,14 @@ from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import ClusterError
 from metalswarm.locks import cluster_lock
+from metalswarm.swarm.health.checkup import Checkup
+from metalswarm.swarm.health.patience import Patience, question, with_longer_wait
 from metalswarm.swarm.health.state import Health
 from metalswarm.swarm.health.tasks import TaskHealth
 from metalswarm.swarm.redundancy.count import Redundancy
 from metalswarm.swarm.redundancy.observe import read_redundancy
 from metalswarm.swarm.tasks.listing import read_candidates, read_tasks
-from metalswarm.swarm.tasks.placement import NodeCandidate, fits
+from metalswarm.swarm.tasks.placement import NodeCandidate, fits, is_forced
 from metalswarm.wait import Pending, wait_until
 
 _WHAT = "its services have enough healthy replicas on other hosts"
@@ -24,6 +26,14 @@ _APPEAR_SECONDS = 15.0
 
 class _WaitingHosts(set[str]):
     """The hosts that wait for other replicas. Two of them must not take each other for a host that will return."""
+
+
+class _IdleHosts(set[str]):
+    """The hosts that do nothing but wait for a replica, their own or another one."""
+
+
+class Stalled(ClusterError):
+    """A wait for replicas has ended, because they make no progress. They keep starting."""
 
 
 @dataclass
@@ -64,21 +74,26 @@ class ReplicaGuard:
     @property
     def next_step(self) -> str:
         cures = "; ".join(count.cure for count in self.needed)
+        if any(count.is_last(self.host) for count in self.needed):
+            return cures
         return f"{cures}. To stop the replica anyway, set `hosts.{self.host}.on_stuck: force` in the stack file"
 
     def await_catch_up(self) -> None:
         """Wait while other replicas are on their way."""
         health, waiting = TaskHealth(self.ctx), self.ctx.shared(_WaitingHosts)
 
-        def awaited() -> str:
+        def awaited() -> Awaited:
             if self.obstacle():
                 waiting.add(self.host)
             restart_unlisted(health, self.manager, self.needed)
             is_worthwhile = all(count.is_catching_up(changing_hosts(self.ctx) - waiting) for count in self.needed)
-            return self.seen if is_worthwhile else ""
+            return Awaited(self.needed if is_worthwhile else (), self.seen)
 
         try:
-            await_replicas(self.ctx, _WHAT, awaited, host=self.host)
+            await_replicas(self.ctx, self.cluster, _WHAT, awaited, host=self.host)
+        except Stalled as stall:
+            stall.next_step = with_longer_wait(self.next_step, checkups_of(self.needed))
+            raise
         finally:
             waiting.discard(self.host)
 
@@ -120,16 +135,65 @@ def changing_hosts(ctx: Context) -> set[str]:
     return {*slots.changing(ctx.fleet.hosts), *slots.reinstalling.copy()} - slots.failures()
 
 
-def await_replicas(ctx: Context, what: str, awaited: Callable[[], str], *, host: str | None = None) -> None:
-    """Wait up to the deadline `move`, because a new replica may have to copy all data. The caller judges the result.
+@dataclass(frozen=True)
+class Awaited:
+    """The services whose replicas are on their way.
 
-    :param awaited: describes the replicas that are on their way; empty if there is none.
+    :ivar seen: describes them.
+    :ivar coming: hosts whose arrival may bring a replica, besides those that this update is changing.
     """
 
-    def probe() -> bool | Pending:
-        return Pending(seen, last=False) if (seen := awaited()) else True
+    counts: Sequence[Redundancy]
+    seen: str
+    coming: Collection[str] = ()
 
-    wait_until(what, probe, deadline=ctx.run.deadline(ctx.fleet.deadlines.move), host=host)
+
+def checkups_of(counts: Iterable[Redundancy]) -> list[Checkup]:
+    return [checkup for count in counts for checkup in count.checkups]
+
+
+def await_replicas(
+    ctx: Context, cluster: str, what: str, awaited: Callable[[], Awaited], *, host: str | None = None
+) -> None:
+    """Wait up to the deadline `move`, because a new replica may have to copy all data. The caller judges the result.
+
+    :raises Stalled: no replica advances, and this update is working on no host that could change that.
+    """
+    patience, idle = Patience(ctx, cluster), ctx.shared(_IdleHosts)
+    members = {member.name for member in ctx.fleet.members(cluster)}
+
+    def probe() -> bool | Pending:
+        found = awaited()
+        if not found.counts:
+            return True
+        checkups = checkups_of(found.counts)
+        patience.note(tuple(count.describe() for count in found.counts), checkups)
+        if {*found.coming, *changing_hosts(ctx)} & members - idle:
+            patience.begin_again()
+        if patience.is_over(checkups):
+            raise _stalled(found.counts, patience.verdict(checkups), host)
+        return Pending("; ".join(filter(None, (question(checkups), found.seen))), last=False)
+
+    idle.add(host or "")
+    try:
+        wait_until(what, probe, deadline=ctx.run.deadline(ctx.fleet.deadlines.move), host=host)
+    finally:
+        idle.discard(host or "")
+
+
+def _stalled(counts: Sequence[Redundancy], verdict: str, host: str | None) -> Stalled:
+    checkups = checkups_of(counts)
+    seen = [
+        f"{count.service.name} has {count.describe(without=host if host and count.needs(host) else '')}"
+        for count in counts
+    ]
+    seen += [one.standstill for one in checkups if one.health is Health.STARTING or one.condition]
+    return Stalled(
+        f"{', '.join(count.service.name for count in counts)} {verdict}",
+        host=host,
+        seen="; ".join(seen),
+        next_step=with_longer_wait("; ".join(count.cure for count in counts), checkups),
+    )
 
 
 def await_started(
@@ -141,13 +205,21 @@ def await_started(
     """
     appearing, health = ctx.run.deadline(_APPEAR_SECONDS), TaskHealth(ctx)
 
-    def awaited() -> str:
+    def awaited() -> Awaited:
         counts = read_redundancy(ctx, cluster, manager, services)
         restart_unlisted(health, manager, counts)
         also = () if appearing.passed else (Health.MISSING,)
         return _not_yet([count for count in counts if host in count.under_way | count.hosts(*also)])
 
-    await_replicas(ctx, "its replicas are healthy", awaited, host=host)
+    try:
+        await_replicas(ctx, cluster, "its replicas are healthy", awaited, host=host)
+    except Stalled as stall:
+        if not is_forced(ctx.fleet, host, cluster):
+            stall.next_step += (
+                f". To continue without this replica, set `hosts.{host}.on_stuck: force` in the stack file"
+            )
+            raise
+        ctx.run.progress(f"{host}: accepted without a healthy replica (on_stuck: force): {stall.brief}")
 
 
 def await_successors(ctx: Context, cluster: str, manager: DockerApi, host: str, services: Collection[str]) -> None:
@@ -156,13 +228,13 @@ def await_successors(ctx: Context, cluster: str, manager: DockerApi, host: str, 
     :param services: IDs of the services that ran on the host. Replicas of global services do not move.
     """
 
-    def awaited() -> str:
+    def awaited() -> Awaited:
         counts = read_redundancy(ctx, cluster, manager, services)
         return _not_yet([count for count in counts if count.service.replicas and count.hosts(Health.STARTING)])
 
     if services:
-        await_replicas(ctx, "its replicas are healthy on other nodes", awaited, host=host)
+        await_replicas(ctx, cluster, "its replicas are healthy on other nodes", awaited, host=host)
 
 
-def _not_yet(counts: Sequence[Redundancy]) -> str:
-    return f"not yet: {', '.join(count.service.name for count in counts)}" if counts else ""
+def _not_yet(counts: Sequence[Redundancy]) -> Awaited:
+    return Awaited(counts, f"not yet: {', '.join(count.service.name for count in counts)}")

@@ -8,11 +8,11 @@ from typing import Any
 from metalswarm.compose.services.min_replicas import minimum_in
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
-from metalswarm.swarm.health.containers import read_health
+from metalswarm.swarm.health.containers import read_checkups
 from metalswarm.swarm.health.state import restart_obstacle
 from metalswarm.swarm.redundancy.count import Redundancy, live_tasks, replicas_by_host
 from metalswarm.swarm.tasks.listing import read_candidates, read_tasks, service_of
-from metalswarm.swarm.tasks.placement import NodeCandidate, Task
+from metalswarm.swarm.tasks.placement import WITH_CONTAINER, NodeCandidate, Task
 
 _Entry = Mapping[str, Any]
 
@@ -59,15 +59,18 @@ def count_replicas(
     :param minimums: by the name of the service.
     """
     services = [(service_of(entry), entry) for entry in entries if minimums.get(entry["Spec"]["Name"])]
-    live = (pair for service, _ in services for pair in live_tasks(service, tasks, nodes).items())
-    containers = read_health(ctx, {task.id: host for task, host in live if task.state == "running"}, is_strict=True)
+    live = {service.id: live_tasks(service, tasks, nodes) for service, _ in services}
+    asked = {task.id: host for own in live.values() for task, host in own.items() if task.state in WITH_CONTAINER}
+    checkups = {one.task: one for one in read_checkups(ctx, asked)}
+    health = {task: one.health for task, one in checkups.items()}
     return [
         Redundancy(
             service,
             minimums[service.name],
-            replicas_by_host(service, tasks, nodes, containers),
+            replicas_by_host(service, tasks, nodes, health),
             is_updating=(entry.get("UpdateStatus") or {}).get("State") in ("updating", "rollback_started"),
             can_restart=not restart_obstacle(entry),
+            checkups=[checkups[task.id] for task in live[service.id] if task.id in checkups],
         )
         for service, entry in sorted(services, key=lambda pair: pair[0].name)
     ]

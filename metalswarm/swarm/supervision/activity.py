@@ -6,18 +6,18 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from metalswarm.context import Context
-from metalswarm.errors import Cancelled, MetalError
-from metalswarm.masking import masked_output
-from metalswarm.swarm.health.containers import find_container, open_engine
+from metalswarm.swarm.health.checkup import Checkup
+from metalswarm.swarm.health.containers import read_checkups
+from metalswarm.swarm.health.patience import question
+from metalswarm.swarm.health.state import Health
+from metalswarm.swarm.redundancy.observe import minimum_of
 from metalswarm.swarm.tasks.placement import NodeCandidate, Task
 from metalswarm.swarm.tasks.service_state import changed_at, is_job
-from metalswarm.swarm.tasks.task_errors import plain_lines
 
 HEALTH_CHECK = "health check on "
 """Beginning of the text for a task that is not healthy yet."""
 
-_ASK_EVERY_SECONDS, _TIMEOUT_SECONDS = 10.0, 5.0
-_LONGEST = 200
+_ASK_EVERY_SECONDS = 10.0
 
 
 class Activity:
@@ -25,17 +25,36 @@ class Activity:
 
     def __init__(self, ctx: Context) -> None:
         self._ctx = ctx
-        self._checks: dict[str, tuple[float, str]] = {}
+        self._asked: dict[str, tuple[float, list[Checkup]]] = {}
 
-    def describe(self, entry: Mapping[str, Any], tasks: Sequence[Task], nodes: Sequence[NodeCandidate]) -> str:
+    def checkups(
+        self, entry: Mapping[str, Any], tasks: Sequence[Task], nodes: Sequence[NodeCandidate]
+    ) -> list[Checkup]:
+        """Return recent answers about the starting tasks, and about all replicas of a service with a minimum."""
+        states = ("preparing", "starting", *(["running"] if minimum_of(entry) else []))
+        hosts = {node.id: node.host for node in nodes if node.keeps_tasks}
+        wanted = (task for task in tasks if task.wanted == "running" and task.state in states)
+        asked = {task.id: hosts[task.node] for task in wanted if task.node in hosts}
+        at, answers = self._asked.setdefault(entry["ID"], (self._ctx.run.clock(), []))
+        if asked and self._ctx.run.clock() - at >= _ASK_EVERY_SECONDS:
+            answers = read_checkups(self._ctx, asked)
+            self._asked[entry["ID"]] = self._ctx.run.clock(), answers
+        return [one for one in answers if one.task in asked]
+
+    @staticmethod
+    def describe(
+        entry: Mapping[str, Any], tasks: Sequence[Task], nodes: Sequence[NodeCandidate], checkups: Sequence[Checkup]
+    ) -> str:
         """Return a few words, or an empty string if no new task is under way."""
+        if stated := question(checkups):
+            return stated
         hosts, since = {node.id: node.host for node in nodes}, changed_at(entry)
         new = [task for task in tasks if task.created >= since and task.node in hosts]
         if (task := max(new, key=lambda task: task.created, default=None)) is None:
             return ""
         host = hosts[task.node]
         if task.state == "starting":
-            return f"{HEALTH_CHECK}{host}: {self._last_check(task, host)}"
+            return f"{HEALTH_CHECK}{host}: {_last_check(task, checkups)}"
         if task.state == "preparing":
             return f"{host} fetches its image"
         if task.state != "running":
@@ -45,34 +64,9 @@ class Activity:
         is_updating = (entry.get("UpdateStatus") or {}).get("State") == "updating"
         return f"Swarm monitors its new task on {host}" if is_updating else ""
 
-    def _last_check(self, task: Task, host: str) -> str:
-        now = self._ctx.run.clock()
-        asked, result = self._checks.setdefault(task.id, (now, "no result yet"))
-        if now - asked >= _ASK_EVERY_SECONDS:
-            result = self._ask(task, host) or result
-            self._checks[task.id] = self._ctx.run.clock(), result
-        return result
 
-    def _ask(self, task: Task, host: str) -> str:
-        ctx, facts = self._ctx, self._ctx.fleet.facts(host)
-        if facts is None or facts.hold:
-            return ""
-        try:
-            with open_engine(ctx, host, _TIMEOUT_SECONDS) as api:
-                if container := find_container(api, task.id):
-                    answer = api.request("GET", f"/containers/{container}/json")
-                    return "" if answer.is_error else last_check(answer.json())
-        except Cancelled:
-            raise
-        except MetalError as error:
-            return f"result unknown, {error.brief}"
-        return ""
-
-
-def last_check(container: Mapping[str, Any]) -> str:
-    """Return the last line of a container's latest health check; empty before the first failed check."""
-    log = (container["State"].get("Health") or {}).get("Log") or ()
-    if not log or not log[-1]["ExitCode"]:
-        return ""
-    lines = plain_lines(masked_output(log[-1].get("Output") or ""))
-    return lines[-1].strip()[:_LONGEST] if lines else f"exit status {log[-1]['ExitCode']}"
+def _last_check(task: Task, checkups: Sequence[Checkup]) -> str:
+    own = next((one for one in checkups if one.task == task.id), None)
+    if own and own.health is Health.UNKNOWN:
+        return "result unknown, the host does not answer"
+    return (own.result if own else "") or "no result yet"

@@ -15,10 +15,11 @@ from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
 from metalswarm.docker.image import full_name
 from metalswarm.settings.spec import Availability, ClusterSpec, Fleet, HostSpec
 from metalswarm.settings.validate import natural
+from metalswarm.swarm.health.checkup import Checkup
 from metalswarm.swarm.redundancy.count import Redundancy
 from metalswarm.swarm.spec import NAMESPACE
 from metalswarm.swarm.tasks.listing import read_candidates, service_of
-from metalswarm.swarm.tasks.placement import NodeCandidate, Service, Task, fits
+from metalswarm.swarm.tasks.placement import NodeCandidate, Service, Task, fits, is_ending
 from metalswarm.swarm.tasks.service_state import KNOWN_TO_FAIL, TIME_LIMIT
 
 __all__ = [
@@ -26,6 +27,7 @@ __all__ = [
     "PortProblem",
     "SwarmServices",
     "advise",
+    "await_swarm",
     "missing_hosts",
     "needs_login",
     "pull_advice",
@@ -71,6 +73,7 @@ class SwarmServices:
     :ivar manager: host of the manager that was asked.
     :ivar unsupplied: hosts that lack the built image of a service, by its name.
     :ivar closed_ports, redundancy, unlisted: by the service's name.
+    :ivar checkups: by the task's ID.
     """
 
     entries: Sequence[Mapping[str, Any]] = ()
@@ -84,6 +87,7 @@ class SwarmServices:
     closed_ports: Mapping[str, PortProblem] = field(default_factory=dict)
     redundancy: Mapping[str, Redundancy] = field(default_factory=dict)
     unlisted: Mapping[str, Problem] = field(default_factory=dict)
+    checkups: Mapping[str, Checkup] = field(default_factory=dict)
 
 
 def read_swarm(api: DockerApi, fleet: Fleet | None = None, cluster: str = "") -> SwarmServices:
@@ -114,6 +118,11 @@ def advise(seen: SwarmServices, name: str, error: str) -> str:
     """
     entry = next((entry for entry in seen.entries if entry["Spec"]["Name"] == name), None)
     return _Case(seen, name, error, entry).next_step()
+
+
+def await_swarm(what: str) -> str:
+    """Return the advice for a state that ends by itself."""
+    return f"run `metalswarm status` again in a minute: Swarm is {what}"
 
 
 def needs_login(answer: str) -> bool:
@@ -274,6 +283,13 @@ class _Case:
             name = other["Spec"]["Name"]
             if name != self.name and (ports := sorted(own & _host_ports(other))):
                 return self._edit(f"change the published port {ports[0][0]}") + f", because service {name} has it too"
+        spec, ready = (self.entry or {}).get("Spec", {}), {node.id for node in self.seen.nodes if node.open}
+        tasks = self.seen.tasks.get((self.entry or {}).get("ID", ""), ())
+        is_global = "Global" in spec.get("Mode", ())
+        if is_global and (spec.get("UpdateConfig") or {}).get("Order") == "start-first":
+            return f"{self._edit('remove `order: start-first`')}: a host can publish a port once"
+        if is_global or any(is_ending(task) and task.node in ready for task in tasks):
+            return self._reopen() or await_swarm(f"stopping an old task of {self.name}, which still has the port")
         return self._reopen() or f"{self._edit('lower `replicas`')}, or add workers: a host can publish a port once"
 
     def _taken_port(self, found: re.Match[str]) -> str:

@@ -12,6 +12,9 @@ from metalswarm.context import Context
 from metalswarm.docker.api import PASSING_ERRORS, DockerApi
 from metalswarm.errors import Late
 from metalswarm.locks import timeout
+from metalswarm.swarm.health.checkup import Checkup, look_into, stated_cure, with_conditions
+from metalswarm.swarm.health.patience import Patience, needs_person, with_longer_wait
+from metalswarm.swarm.health.state import Health
 from metalswarm.swarm.health.tasks import TaskHealth
 from metalswarm.swarm.managers import Managers
 from metalswarm.swarm.redundancy.count import hosts_beyond_minimum
@@ -29,7 +32,7 @@ from metalswarm.swarm.supervision.durations import (
 from metalswarm.swarm.tasks.forced_update import replace_tasks
 from metalswarm.swarm.tasks.jobs import stop_job
 from metalswarm.swarm.tasks.listing import group_tasks, read_candidates, service_of
-from metalswarm.swarm.tasks.placement import ALIVE, NodeCandidate, Task, fits, has_exited
+from metalswarm.swarm.tasks.placement import ALIVE, NodeCandidate, Task, fits, has_exited, is_ending, place_of
 from metalswarm.swarm.tasks.returning import is_global
 from metalswarm.swarm.tasks.service_state import (
     ATTEMPTS,
@@ -83,6 +86,7 @@ class _Watch:
     :ivar started_at: when a job with a time limit was first seen to run.
     :ivar awaits_node: it is global and fits no node yet, so no task has shown that it works.
     :ivar is_proved: this update has not changed it, so it is not monitored.
+    :ivar is_patient: the wait for its tasks may take much longer than the deadline `stall`.
     :ivar doing: what its new task does, if that task has no error.
     :ivar serving, serving_since: the IDs of its running tasks if none is missing, and when they were first seen.
     """
@@ -91,6 +95,7 @@ class _Watch:
     monitor: float
     attempts: int
     is_proved: bool = False
+    is_patient: bool = False
     doing: str = ""
     since: str = ""
     state: ServiceState = field(default_factory=lambda: ServiceState(Phase.STARTS))
@@ -105,6 +110,7 @@ class _Watch:
     is_placed_again: bool = False
     is_done: bool = False
     tasks: Sequence[Task] = field(default=(), repr=False)
+    checkups: Sequence[Checkup] = field(default=(), repr=False)
 
     @property
     def exits(self) -> frozenset[Task]:
@@ -113,6 +119,8 @@ class _Watch:
     @property
     def outcome(self) -> ServiceState:
         """The state at the end of the wait. Swarm has no error for a task that never becomes healthy."""
+        if self.state.phase is Phase.STARTS and with_conditions(self.checkups):
+            return self._standing_still(self.state.problem)
         if self.state.cause or not self.doing.startswith(HEALTH_CHECK):
             return self.state
         return replace(self.state, cause=f"{self.doing}: unhealthy container")
@@ -124,7 +132,7 @@ class _Watch:
             return "a node that fits" if self.awaits_node else "its tasks run, and are monitored"
         if self.state.awaited:
             return f"{self.state.awaited} has its data"
-        if "port already in use" in self.state.cause and any(map(_is_stopping, self.tasks)):
+        if "port already in use" in self.state.cause and any(map(is_ending, self.tasks)):
             return "its old task still has the port"
         return self.doing or self.state.cause or self.state.problem
 
@@ -139,6 +147,17 @@ class _Watch:
 
     def give_up(self) -> None:
         self.state = replace(self.state, phase=Phase.FAILS)
+
+    def stop_waiting(self, verdict: str) -> None:
+        """End the wait for tasks that keep starting."""
+        self.state = self._standing_still(f"{self.state.problem}, and it {verdict}")
+        self.give_up()
+
+    def _standing_still(self, problem: str) -> ServiceState:
+        stuck = with_conditions(self.checkups) or [one for one in self.checkups if one.health is not Health.HEALTHY]
+        cure = stated_cure(stuck) or look_into(self.name, {one.host for one in stuck})
+        cause = "; ".join(one.standstill for one in stuck)
+        return replace(self.state, problem=problem, cause=cause, next_step=with_longer_wait(cure, stuck))
 
 
 class _Watches:
@@ -156,13 +175,18 @@ class _Watches:
         self._ctx = ctx
         self._health = health or TaskHealth(ctx)
         self._company = company or Company()
-        self._activity = Activity(ctx)
+        self._activity, self._patience = Activity(ctx), Patience(ctx, cluster)
         self._progress_at = ctx.run.clock()
         self._cluster = cluster
         self._errors = TaskErrors(ctx)
         self._services = {
             str(entry["ID"]): _Watch(
-                name := str(entry["Spec"]["Name"]), watch_seconds(entry), _attempts(entry), name in unchanged
+                name := str(entry["Spec"]["Name"]),
+                watch_seconds(entry),
+                _attempts(entry),
+                is_proved=name in unchanged,
+                # Otherwise Swarm's own verdict, with its rollback, is worth the wait.
+                is_patient=bool(minimum_of(entry)) or seconds_until_rollback(entry) > 2 * ctx.fleet.deadlines.stall,
             )
             for entry in entries
         }
@@ -178,7 +202,7 @@ class _Watches:
         tasks = self._errors.explain(listed, nodes, overcome=True)
         now = self._ctx.run.clock()
         # A task that stops may hold the port for which another one waits.
-        is_stopping = any(_is_stopping(task) for own in tasks.values() for task in own)
+        is_stopping = any(is_ending(task) for own in tasks.values() for task in own)
         for id_, watch in self._services.items():
             if watch.state.phase is Phase.FAILS:
                 continue
@@ -189,8 +213,7 @@ class _Watches:
             state = self._examine(watch, entries[id_], nodes)
             self._note(watch, _unless_idle(watch, entries[id_], state, now) if is_job(entries[id_]) else state, now)
             self._enforce_time_limit(api, watch, entries[id_], now)
-            is_pending = watch.state.phase is Phase.STARTS
-            watch.doing = self._activity.describe(entries[id_], watch.tasks, nodes) if is_pending else ""
+            self._note_activity(watch, entries[id_], nodes)
             watch.awaits_node = joining and is_global(entries[id_]) and not state.wanted
             if watch.awaits_node:
                 watch.phase_since, watch.is_done = now, False
@@ -202,6 +225,7 @@ class _Watches:
         self._company.is_starting = any(not watch.exits and watch.state.phase is not Phase.RUNS for watch in left)
         _give_up_exits(left, is_excused=self._company.is_starting or self._company.others_start())
         self._await_hosts(left, now, is_stopping=is_stopping)
+        self._end_standstill(left, joining=joining)
         failed = (watch for watch in self._services.values() if watch.state.phase is Phase.FAILS)
         self._company.given_up.update({watch.name: watch.state for watch in failed})
         return [watch for watch in left if watch.state.phase is not Phase.FAILS]
@@ -220,6 +244,29 @@ class _Watches:
             where = ", ".join(hosts)
             self._health.warn(f"service {watch.name} has no healthy replica on {where}; run `metalswarm status`")
         return replace(state, phase=Phase.RUNS, problem="", cause="")
+
+    def _note_activity(self, watch: _Watch, entry: Mapping[str, Any], nodes: Sequence[NodeCandidate]) -> None:
+        watch.checkups, watch.doing = (), ""
+        if watch.state.phase is Phase.STARTS:
+            watch.checkups = self._activity.checkups(entry, watch.tasks, nodes)
+            watch.doing = self._activity.describe(entry, watch.tasks, nodes, watch.checkups)
+
+    def _end_standstill(self, left: Sequence[_Watch], *, joining: bool) -> None:
+        """Stop waiting for tasks that do not advance. Swarm goes on with them as before."""
+        patience, limits = self._patience, self._ctx.fleet.deadlines
+        checkups = [one for watch in left for one in watch.checkups]
+        patience.note(tuple((watch.name, _running_places(watch.tasks)) for watch in left), checkups)
+        # A job has a deadline of its own, and a service may wait for it.
+        has_job = any(watch.busy_at is not None for watch in left) and not needs_person(checkups)
+        if joining or has_job or not any(one.health is not Health.HEALTHY or one.condition for one in checkups):
+            patience.begin_again()
+        # Two stacks that stand still must not wait for each other.
+        self._company.is_starting &= patience.seconds < 2 * limits.stall
+        at_least = limits.job if self._company.others_start() else 0.0
+        for watch in left:
+            is_stuck = watch.is_patient and any(one.health is not Health.HEALTHY for one in watch.checkups)
+            if (is_stuck or needs_person(watch.checkups)) and patience.is_over(watch.checkups, at_least):
+                watch.stop_waiting(patience.verdict(watch.checkups))
 
     def _enforce_time_limit(self, api: DockerApi, watch: _Watch, entry: Mapping[str, Any], now: float) -> None:
         """Stop a job whose time is over. The time begins with its first container, and includes all attempts."""
@@ -272,8 +319,9 @@ class _Watches:
             watch.give_up()
 
 
-def _is_stopping(task: Task) -> bool:
-    return task.state in ALIVE and task.wanted in ("shutdown", "remove")
+def _running_places(tasks: Sequence[Task]) -> frozenset[tuple[int, str]]:
+    """Return the replicas that run. A rolling update changes them, although their number repeats itself."""
+    return frozenset(place_of(task) for task in tasks if task.state == task.wanted == "running")
 
 
 def _unless_idle(watch: _Watch, entry: Mapping[str, Any], state: ServiceState, now: float) -> ServiceState:
@@ -384,7 +432,12 @@ def await_services(
 
 def _awaited(left: Sequence[_Watch]) -> str:
     """Name the service that is furthest from running, with the reason, and count the others."""
-    first = min(left, key=lambda watch: (watch.state.phase is Phase.RUNS and not watch.awaits_node, watch.name))
+
+    def rank(watch: _Watch) -> tuple[bool, bool, bool, str]:
+        runs = watch.state.phase is Phase.RUNS and not watch.awaits_node
+        return not needs_person(watch.checkups), not with_conditions(watch.checkups), runs, watch.name
+
+    first = min(left, key=rank)
     return f"{first.name} ({first.reason})" + (f" and {len(left) - 1} more" if len(left) > 1 else "")
 
 

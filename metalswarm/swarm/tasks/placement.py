@@ -16,6 +16,7 @@ __all__ = [
     "LABEL",
     "MONITOR_SECONDS",
     "UNPLACED",
+    "WITH_CONTAINER",
     "NodeCandidate",
     "Service",
     "Stuck",
@@ -24,6 +25,7 @@ __all__ = [
     "fits",
     "gaining",
     "has_exited",
+    "is_ending",
     "is_forced",
     "left_on",
     "not_elsewhere",
@@ -38,6 +40,8 @@ _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 
 # Source: swarmkit, design/task_model.md: states in which a task still has its container.
 ALIVE = ("starting", "running")
+WITH_CONTAINER = ("preparing", *ALIVE)
+"""States in which a task's host has its container, or is fetching the image for it."""
 
 
 @dataclass(frozen=True)
@@ -187,6 +191,10 @@ def has_exited(task: Task) -> bool:
     Another service may be missing then. A container that never ran lacks an image, a program or a folder.
     """
     return task.state == "failed" and task.message.startswith(_EXITED)
+
+
+def is_ending(task: Task) -> bool:
+    return task.state in ALIVE and task.wanted in ("shutdown", "remove")
 
 
 def cause_of(tasks: Iterable[Task], *, overcome: bool = False) -> str:

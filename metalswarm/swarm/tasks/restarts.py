@@ -5,19 +5,23 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from itertools import pairwise, takewhile
 from statistics import median
 from typing import Any
 
-from metalswarm.swarm.tasks.placement import Task, place_of
+from metalswarm.swarm.tasks.placement import Task, has_exited, place_of
 
 _CRASHES = 3
 _LONGEST_LOOP = timedelta(days=1)
 _SHORTEST_SCHEDULE_NANOSECONDS = 60 * 10**9
 # Errors of a task whose host or Docker Engine has restarted. An application may end with these codes too.
 _AFTER_REBOOT = re.compile(r"No such container|non-zero exit \((143|255)\)(?!: )")
+# Error of a task that has reached an engine which is still starting.
+_TOO_EARLY = "cannot create a swarm scoped network"
+_NOT_UNDER_WAY = ("running", "complete", "failed", "rejected")
+_SHORTEST_LIFE = timedelta(minutes=1)
 
 
 @dataclass(frozen=True)
@@ -100,9 +104,36 @@ def is_returning(tasks: Sequence[Task], node: str) -> bool:
     for *earlier, newest in replica_histories(tasks):
         if not earlier or earlier[-1].node != node or not _AFTER_REBOOT.search(earlier[-1].message):
             continue
-        is_starting = newest.state not in ("running", "complete", "failed", "rejected")
+        is_starting = newest.state not in _NOT_UNDER_WAY
         if is_starting and newest.wanted in ("ready", "running") and "no suitable node" not in newest.message:
             return True
+    return False
+
+
+def without_past_errors(tasks: Sequence[Task], started: Collection[str], judged: Collection[str]) -> list[Task]:
+    """Return the tasks, with the state `shutdown` for failures that say nothing about a successor which is under way.
+
+    :param started: IDs of the tasks whose containers run.
+    :param judged: IDs of the tasks whose own trouble is known.
+    """
+    past: set[str] = set()
+    for history in replica_histories(tasks):
+        *earlier, newest = history
+        if not earlier or newest.wanted not in ("ready", "running") or newest.state in _NOT_UNDER_WAY:
+            continue
+        is_overcome = newest.id in started and not has_exited(earlier[-1])
+        if newest.id in judged or is_overcome or _follows_reboot(history):
+            past |= {task.id for task in earlier if task.state in ("failed", "rejected")}
+    return [replace(task, state="shutdown", message="") if task.id in past else task for task in tasks]
+
+
+def _follows_reboot(history: Sequence[Task]) -> bool:
+    """Return True if the last task ended with its host. The same code soon after a start is a crash."""
+    for restart in _restarts(history)[: -_CRASHES - 1 : -1]:
+        if _TOO_EARLY not in restart.task.message:
+            has_served = restart.time - _created(restart.task) >= _SHORTEST_LIFE
+            is_reboot = has_served and bool(_AFTER_REBOOT.search(restart.task.message))
+            return is_reboot or (restart.task.state == "shutdown" and restart.task is not history[-2])
     return False
 
 

@@ -76,6 +76,7 @@ class ServiceState:
     :ivar running: number of tasks that run or have done their work.
     :ivar wanted: number of tasks that the service should have.
     :ivar awaited: host that has the service's data and takes no tasks; empty if that is not the cause.
+    :ivar next_step: only if it does not follow from the cause, as when the service states its own cure.
     """
 
     phase: Phase
@@ -84,6 +85,7 @@ class ServiceState:
     running: int = 0
     wanted: int = 0
     awaited: str = ""
+    next_step: str = ""
 
     def __str__(self) -> str:
         if self.awaited:

@@ -15,7 +15,7 @@ from metalswarm.masking import knows_stack_secrets, masked, masked_output
 from metalswarm.swarm.stacks_values import read_values
 from metalswarm.swarm.tasks.placement import NodeCandidate, Task, cause_of
 
-__all__ = ["TaskErrors", "plain_lines"]
+__all__ = ["TaskErrors", "masked_task_output", "plain_lines"]
 
 _SECONDS = 8.0
 _LONGEST = 200
@@ -69,7 +69,9 @@ class TaskErrors:
             return []
         newest = max(ended, key=lambda task: task.created)
         host = hosts[newest.node]
-        return plain_lines(self._masked(self._ask(host, "output", newest.id, ""), host))[-_OUTPUT_LINES:]
+        return plain_lines(masked_task_output(self._ctx, self._ask(host, "output", newest.id, ""), host))[
+            -_OUTPUT_LINES:
+        ]
 
     def _detail_of(self, failed: Sequence[Task], hosts: Mapping[str, str]) -> str:
         """Return what a host knows about the error that these tasks share."""
@@ -86,31 +88,18 @@ class TaskErrors:
         if key not in self._known:
             host = hosts[task.node]
             answer = self._ask(host, kind, task.id, port)
-            self._known[key] = _detail(self._masked(answer, host) if kind == "output" else masked(answer), kind, host)
+            self._known[key] = _detail(
+                masked_task_output(self._ctx, answer, host) if kind == "output" else masked(answer), kind, host
+            )
         return self._known[key]
 
     def _error_of(self, task: Task, hosts: Mapping[str, str]) -> str:
         """Docker quotes a command that it cannot start, which may have a password."""
         if quote := _COMMAND.search(task.message):
-            return task.message[: quote.end()] + self._masked(task.message[quote.end() :], hosts.get(task.node, ""))
+            return task.message[: quote.end()] + masked_task_output(
+                self._ctx, task.message[quote.end() :], hosts.get(task.node, "")
+            )
         return task.message
-
-    def _masked(self, output: str, host: str) -> str:
-        """Hide the secrets in a text of a task. `status` and the check of a host first have to read the stacks."""
-        if not output:
-            return ""
-        ctx = self._ctx
-        member = ctx.fleet.hosts.get(host)
-        for cluster in [member.cluster] if member and member.cluster else ctx.fleet.clusters:
-            if knows_stack_secrets(cluster):
-                continue
-            try:
-                values = read_values(ctx.fleet.clusters[cluster], ctx.credentials)
-                read_sources(ctx.fleet, cluster, ctx.folder, values)
-            except SettingsError as error:
-                cause = error.problems[0].partition("; allowed")[0]
-                return f"output not shown, because its secrets are unknown here: {cause}"
-        return masked_output(strip_escape_codes(output))
 
     def _ask(self, host: str, kind: str, task: str, port: str) -> str:
         """Return the output of the script; empty if the host does not answer."""
@@ -126,6 +115,23 @@ class TaskErrors:
         except MetalError:
             self._silent.add(host)
             return ""
+
+
+def masked_task_output(ctx: Context, output: str, host: str) -> str:
+    """Hide the secrets in a text of a task. `status` and the check of a host first have to read the stacks."""
+    if not output:
+        return ""
+    member = ctx.fleet.hosts.get(host)
+    for cluster in [member.cluster] if member and member.cluster else ctx.fleet.clusters:
+        if knows_stack_secrets(cluster):
+            continue
+        try:
+            values = read_values(ctx.fleet.clusters[cluster], ctx.credentials)
+            read_sources(ctx.fleet, cluster, ctx.folder, values)
+        except SettingsError as error:
+            cause = error.problems[0].partition("; allowed")[0]
+            return f"output not shown, because its secrets are unknown here: {cause}"
+    return masked_output(strip_escape_codes(output))
 
 
 def plain_lines(output: str) -> list[str]:

@@ -28,12 +28,14 @@ class _Shortage:
     """A volume that is not known to have enough healthy replicas on other hosts.
 
     :ivar is_suspected: the host counts as having a copy if it does not answer, even without a record of one.
+    :ivar is_last: no other host has a replica that is as good, so no advice gives this one up.
     """
 
     volume: str
     why: str
     cure: str
     is_suspected: bool
+    is_last: bool = False
 
 
 def last_copies(ctx: Context, host: str, stock: Stock | None, answers: Mapping[str, Seen | None]) -> list[Doubt]:
@@ -66,7 +68,10 @@ def _below_minimum(ctx: Context, cluster: str, host: str, seen: Seen) -> Iterato
         why = f"{service.name} has {count.describe(without=host)}"
         # A service that was restored or created again has no tasks that tell where its data is.
         is_suspected = _may_have_run(ctx.fleet, host, seen, service.name) or _fitted(ctx.fleet, cluster, host, service)
-        yield from (_Shortage(volume, why, count.cure, is_suspected) for volume in service.written)
+        is_last = count.is_last(host)
+        cure = f"undo the edit that reinstalls {host}, which has the last replica of {service.name}"
+        for volume in service.written:
+            yield _Shortage(volume, why, cure if is_last else count.cure, is_suspected, is_last)
 
 
 def _not_deployed(ctx: Context, cluster: str, host: str, seen: Seen) -> Iterator[_Shortage]:
@@ -124,7 +129,8 @@ def _doubt(fleet: Fleet, host: str, stock: Stock | None, shortage: _Shortage, re
         return None
     has = "has" if copies else "may have"
     why = f"{has} one of its last copies on {host}, which an installation would erase: {shortage.why}"
-    return Doubt(why, shortage.cure, (host,), (give_up([host], [volume]),), copies, what=f"volume {volume}")
+    choices = () if shortage.is_last else (give_up([host], [volume]),)
+    return Doubt(why, shortage.cure, (host,), choices, copies, what=f"volume {volume}")
 
 
 def _may_belong(fleet: Fleet, cluster: str, host: str) -> bool:

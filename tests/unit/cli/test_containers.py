@@ -55,6 +55,9 @@ def test_a_task_on_a_dead_host_is_not_entered() -> None:
     tasks = [task(1, "n1", wanted="shutdown"), task(2, "n3", "failed", "shutdown", slot=2), task(3, "n2", slot=2)]
     listing = Listing([web], tasks, NODES)
     container = listing.running(web, None)
+    assert listing.running(web, None, container.host) == container
+    with pytest.raises(ClusterError, match="is not running on n9"):
+        listing.running(web, None, "n9")
     assert (container.name, container.host, container.restarts) == ("shop_web.2", "n2", 1)
     assert choose_node(listing, web, ["n1", "n2", "n3"]).host == "n2"
     with pytest.raises(ClusterError, match="no running replica 1"):

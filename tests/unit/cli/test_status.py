@@ -12,6 +12,7 @@ from typer.testing import CliRunner
 
 from metalswarm import context as context_module
 from metalswarm.cli import status
+from metalswarm.cluster.statement import Statement
 from metalswarm.commands.status import observe
 from metalswarm.commands.status.last_update import DeployedService
 from metalswarm.commands.status.report import LAYERS, Check, FleetStatus, HostStatus
@@ -21,6 +22,8 @@ from metalswarm.project import stack
 from metalswarm.settings.data_folder import DataFolder
 from metalswarm.settings.sections.limits import Limits
 from metalswarm.settings.validate import natural
+from metalswarm.swarm.health.checkup import Checkup
+from metalswarm.swarm.health.state import Health
 from metalswarm.swarm.supervision.advice import SwarmServices, advise
 from tests.unit.docs.markdown import CHECKOUT, Document
 
@@ -167,6 +170,21 @@ def test_during_an_update_nothing_is_to_be_done(asked) -> None:
     assert done.output.splitlines()[3:] == [
         "note: an update is running",
         "next: wait until the running update ends; nothing else is to be done. Not finished yet: the system of n2",
+    ]
+
+
+def test_an_update_that_waits_for_a_person_is_not_awaited(asked) -> None:
+    conditions = (
+        Checkup("a", "shop_db", "n1", Health.STARTING, Statement("no primary", True, "run `metalswarm exec promote`")),
+        Checkup("b", "shop_db", "n2", Health.STARTING, Statement("no WAL", False, "run `metalswarm exec copy`")),
+    )
+    shop = StackStatus("shop", "blue", (ServiceStatus("shop_db", error="0 of 2", conditions=conditions),))
+    asked(FleetStatus({"n1": N1}, stacks=(shop,), updating=True), updating=True)
+    assert CliRunner().invoke(status.app, ["--stack", "dev"]).output.splitlines()[-4:] == [
+        "service shop_db: on n1, a person must decide: no primary",
+        "service shop_db: on n2: no WAL",
+        "service shop_db on n2 advises: run `metalswarm exec --stack dev copy`",
+        "next: run `metalswarm exec --stack dev promote`. shop_db on n1 waits for this decision, which no update makes",
     ]
 
 

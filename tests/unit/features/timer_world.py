@@ -33,7 +33,7 @@ class World:
         self.root, self.engine = root, Engine(f"{root}/run/docker.sock")
         self.now, self.leads, self.failing, self.runs = MIDNIGHT, True, None, 0
         self.services, self.configs, self.tasks, self.labels = {}, {}, [], {}
-        self.networks = {}
+        self.networks, self.containers = {}, {}
         self.nodes = {
             name: {"ID": name, "Spec": {"Availability": "active"}, "Status": {"State": "ready"}}
             for name in ("n1", "n2", "n3")
@@ -120,6 +120,8 @@ class World:
             "/nodes": [*self.nodes.values()],
             "/services": [*self.services.values()],
             "/tasks": self.tasks,
+            "/containers/json": [*self.containers.values()],
+            **{f"/containers/{id_}/json": container for id_, container in self.containers.items()},
             **{f"/networks/{name}?verbose=true": network for name, network in self.networks.items()},
             "/configs": [*self.configs.values()],
             **{f"/configs/{name}": config for name, config in self.configs.items()},

@@ -10,8 +10,10 @@ from typing import Any
 
 import pytest
 
-from metalswarm.swarm.supervision import services
-from metalswarm.swarm.supervision.activity import Activity, last_check
+from metalswarm.settings.sections.limits import Deadlines
+from metalswarm.swarm.health.checkup import Checkup
+from metalswarm.swarm.health.state import Health
+from metalswarm.swarm.supervision import activity, services
 from metalswarm.swarm.supervision.durations import (
     own_update_seconds,
     seconds_until_rollback,
@@ -172,7 +174,9 @@ def watching(swarm: Swarm, clock: Clock) -> Any:
         def progress(self, line: str) -> None:
             clock.lines.append(line)
 
-    context = SimpleNamespace(run=Run(), fleet=SimpleNamespace(facts=lambda _: None), shared=lambda kind: kind())
+    context = SimpleNamespace(
+        run=Run(), fleet=SimpleNamespace(facts=lambda _: None, deadlines=Deadlines()), shared=lambda kind: kind()
+    )
     yield _Watches(context, "blue", swarm.services())
 
 
@@ -227,8 +231,8 @@ def test_a_task_without_a_node_is_placed_again_then_given_up() -> None:
 
 
 def test_a_task_that_never_becomes_healthy_gives_its_last_check(monkeypatch: pytest.MonkeyPatch) -> None:
-    log = [{"ExitCode": 1, "Output": "  % Total\ncurl: (7) Failed to connect\n"}]
-    monkeypatch.setattr(Activity, "_ask", lambda *given: last_check({"State": {"Health": {"Log": log}}}))
+    checkup = Checkup("web1", "web", "n1", Health.STARTING, last_line="curl: (7) Failed to connect")
+    monkeypatch.setattr(activity, "read_checkups", lambda *given: [checkup])
     swarm, clock = Swarm("web"), Clock()
     with watching(swarm, clock) as watches:
         swarm.add("web", "starting")
@@ -313,7 +317,7 @@ def test_the_end_of_a_wait_claims_no_success_and_no_join(
 
     monkeypatch.setattr(services, "joining_hosts", lambda *_: joining)
     monkeypatch.setattr(services, "timeout", lambda *_: 10)
-    fleet = SimpleNamespace(facts=lambda _: None, deadlines=SimpleNamespace(swarm=10, job=10))
+    fleet = SimpleNamespace(facts=lambda _: None, deadlines=Deadlines(swarm=10, job=10))
     ctx: Any = SimpleNamespace(run=Run(progress=reject_after), fleet=fleet, shared=lambda kind: kind())
     assert await_services(ctx, "blue", lambda: nullcontext(swarm), ["web"])["web"].cause == NO_IMAGE
     assert lines[-1].startswith(last_line)
