@@ -20,6 +20,7 @@ import typer
 
 from metalswarm.docker.config import tls_context
 from metalswarm.errors import InputError, MetalError
+from metalswarm.features.firewall.spec import PORTAINER_PORT
 from metalswarm.features.floating.spec import candidates
 from metalswarm.logs.logged_http import LoggedClient
 from metalswarm.paths import path_exists
@@ -186,15 +187,18 @@ def write_private(folder: Path, files: Mapping[str, str]) -> None:
 
 
 def _admit(fleet: Fleet, credentials: Credentials, cluster: ClusterSpec, stack: str | None) -> None:
-    """Have the managers open their API to this machine, if one of them drops its packets."""
+    """Have the hosts with an API or a console admit this machine, if they drop its packets."""
     from metalswarm.cli.interrupt import begin_run
     from metalswarm.features.closed_ports.workstation import admit_workstation
     from metalswarm.parallel import in_parallel
     from metalswarm.project.stack import Stack, open_context
 
-    managers = [name for name in cluster.managers if not fleet.hosts[name].hold]
-    silent = in_parallel(lambda name: _times_out(fleet.hosts[name].access.own_address, cluster.swarm.port), managers)
-    if hosts := [name for name in managers if silent[name]]:
+    ports = dict.fromkeys(cluster.container_managers, WEB_PORT) | dict.fromkeys(cluster.managers, cluster.swarm.port)
+    if portainer := cluster.manager.portainer:
+        ports.setdefault(portainer.host, PORTAINER_PORT)
+    asked = [name for name in ports if not fleet.hosts[name].hold]
+    silent = in_parallel(lambda name: _times_out(fleet.hosts[name].access.own_address, ports[name]), asked)
+    if hosts := [name for name in asked if silent[name]]:
         with open_context(fleet, credentials, begin_run(), Stack(stack)) as ctx:
             admit_workstation(ctx, hosts)
 

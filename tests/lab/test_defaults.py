@@ -18,7 +18,7 @@ from tests.lab.labs import small_lab
 from tests.lab.other_commit import use_checkout, use_commit
 from tests.lab.postgres import PORT, query
 from tests.lab.replicated.writers import writing
-from tests.lab.stack import LabStack
+from tests.lab.stack import LabStack, fleet_document
 from tests.lab.stand_ins import offer_images
 from tests.waiting import wait_for
 
@@ -50,7 +50,8 @@ import metalswarm
 hosts = [metalswarm.DockerHost(name, generation=1, **entry) for name, entry in {hosts}.items()]
 consul = metalswarm.ConsulCluster("blue", servers=hosts[:1], clients=hosts[1:])
 keys = dict(address_pool="172.30.0.0/16", stacks={{"shop": "shop.yml"}})
-metalswarm.SwarmCluster("blue", consul=consul, managers=hosts[:1], workers=hosts[1:], **keys)
+swarm = metalswarm.SwarmCluster("blue", consul=consul, managers=hosts[:1], workers=hosts[1:], **keys)
+metalswarm.StackEngine("blue", swarm=swarm, managers=hosts[:1])
 """
 
 
@@ -129,6 +130,9 @@ class ShopOfComponents(Shop):
     def __init__(self, lab, pulumi):
         super().__init__(lab, pulumi)
         self.stack.fleet = {key: self.stack.fleet[key] for key in ("consul", "docker")}
+        manager = fleet_document(lab)["clusters"]["blue"]["manager"]
+        binary = {key: manager[key] for key in ("version", "url", "sha256_url")}
+        self.stack.fleet["clusters"] = {"blue": {"manager": binary}}
         bmc, hosts = self.stack.inventory["defaults"]["bmc"], self.stack.inventory["hosts"]
         self.hosts = {
             name: {**one, "blank": True, "bmc": {**bmc, "address": one["bmc"]}} for name, one in hosts.items()

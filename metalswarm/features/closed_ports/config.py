@@ -27,7 +27,7 @@ _Target = Annotated[Any, Rules(_target, schema={"anyOf": [{"type": "integer"}, {
 class ClosedPortsModel(Model):
     """Exceptions to the closed ports of a cluster."""
 
-    admins: Networks = Field(default=[], description="more addresses and networks that reach Docker's and Consul's API")
+    admins: Networks = Field(default=[], description="more addresses and networks that reach the APIs and consoles")
     members: Networks = Field(default=[], description="more addresses and networks that reach all cluster ports")
     containers: list[_Target] = Field(default=[], description="cluster ports that all containers reach; `bmc` for BMCs")
     enabled: Flag = Field(default=True, description="`false` opens the cluster's ports to everyone")

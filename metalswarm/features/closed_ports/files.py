@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from metalswarm.compose.consul import API_PORT
 from metalswarm.features.closed_ports.spec import BMC, ClosedPorts
-from metalswarm.features.firewall.spec import SWARM_PORT
+from metalswarm.features.firewall.spec import PORTAINER_PORT, SWARM_PORT
 from metalswarm.host.script import HostScript
 
 SCRIPT = HostScript.load(__package__, "closed_ports.sh")
@@ -77,6 +77,11 @@ _RULES = """\
 -A METALSWARM-OUT -i docker0 -g METALSWARM-EGRESS
 -A METALSWARM-OUT -i br-+ -g METALSWARM-EGRESS
 """
+# Docker forwards this port to a container, past the chain INPUT. Other ports may lead to a container's 9443 too.
+_TO_PORTAINER = (
+    f"-I METALSWARM-OUT -p tcp -m conntrack --ctstate DNAT --ctorigdstport {PORTAINER_PORT} --ctdir ORIGINAL "
+    "-g METALSWARM-IN"
+)
 
 
 def render_rules(spec: ClosedPorts) -> str:
@@ -85,6 +90,7 @@ def render_rules(spec: ClosedPorts) -> str:
     lines = [
         *(f"-A METALSWARM-IN {_to(port)} -g METALSWARM-{chains.get(port, 'MEMBERS')}" for port in spec.ports),
         *(f"-A METALSWARM-IN {_to(port)} -g METALSWARM-{chains.get(port, 'APIS')}" for port in spec.apis),
+        *([_TO_PORTAINER] if f"{PORTAINER_PORT}/tcp" in spec.apis else []),
         *(f"-A METALSWARM-CONTAINERS {_to(port)} -j DROP" for port in spec.shut),
         *([] if BMC in spec.containers else ["-A METALSWARM-EGRESS -j METALSWARM-BMCS"]),
         *([] if spec.has_firewall else ["-A METALSWARM-MEMBERS -j DROP"]),

@@ -16,7 +16,7 @@ from metalswarm.settings.spec import Fleet
 
 _SUBJECT = "closed ports"
 # It gets each kind of rule, so any change of their text gives a new revision.
-_SAMPLE = ClosedPorts(True, ("2377/tcp", "1/udp"), ("8501/tcp", "2/tcp"), ("3/tcp",), (), ("::1",), ("::2",))
+_SAMPLE = ClosedPorts(True, ("2377/tcp", "1/udp"), ("8501/tcp", "9443/tcp"), ("3/tcp",), (), ("::1",), ("::2",))
 
 
 @dataclass(frozen=True)
@@ -42,11 +42,12 @@ class ClosedPortsFeature(Feature[ClosedPorts, Seen]):
         exceptions = _exceptions(new)
         if old and old.enabled and _exceptions(old) == exceptions:
             is_same = (old.apis, old.interface) == (new.apis, new.interface)
-            return None if is_same else Line("the closed ports follow the new settings of the swarm")
+            return None if is_same else Line("the closed ports follow the new settings of the cluster")
         if first and not exceptions:
             return None
         closed = "containers" if new.has_firewall else "strangers and containers"
-        apis = "" if new.has_firewall else "; the APIs stay open to this workstation, and `metalswarm context` adds one"
+        kept = "; the APIs and consoles stay open only to this workstation, and `metalswarm context` adds one"
+        apis = "" if new.has_firewall else kept
         return Line(f"the cluster's ports are closed to {closed} (no service restarts){apis}{exceptions}")
 
     def describe_services(self, old: Fleet, new: Fleet, updates: Mapping[str, StacksUpdate]) -> Iterator[Line]:

@@ -1,4 +1,4 @@
-"""Access to the APIs of Docker and Consul for a workstation that can log in to the hosts."""
+"""Access to the APIs and consoles for a workstation that can log in to the hosts."""
 
 from __future__ import annotations
 

@@ -39,6 +39,7 @@ class Firewall(Feature[FirewallSpec, Installed]):
             return Line("the firewall's list of members is updated")
         ports = {", ".join(str(port) for port in new.apis if f"{port}/tcp" not in new.ports): new.admins, **new.ports}
         parts = [f"{port} from {', '.join(sources)}" for port, sources in ports.items() if port and sources]
+        parts += [f"the APIs also from {', '.join(guests)}" for guests in {*new.guests.values()}]
         parts += [f"the private network's {new.tunnel}/udp"] if new.tunnel else []
         parts += [f"the boot service on {name}" for name in new.boot]
         parts += ["VRRP from the local network"] if new.vrrp else []
@@ -82,7 +83,8 @@ class Firewall(Feature[FirewallSpec, Installed]):
 
 def _written_rules(fleet: Fleet, cluster: str) -> set[tuple[object, ...]]:
     """Return the different values that the key `firewall` has in a cluster."""
-    return {(spec.admins, spec.members, *sorted(spec.ports.items())) for spec in firewalls_of(fleet, cluster).values()}
+    specs = firewalls_of(fleet, cluster).values()
+    return {(spec.admins, spec.members, *sorted({**spec.guests, **spec.ports}.items())) for spec in specs}
 
 
 def objections(host: str, spec: FirewallSpec, survey: Survey) -> Iterator[tuple[str, str]]:

@@ -17,12 +17,13 @@ GROUPS = ("all", "admins", "members")
 SWARM_PORT = 2377
 CLUSTER_PORTS = (f"{SWARM_PORT}/tcp", "7946/tcp", "7946/udp", "8300/tcp", "8301/tcp", "8301/udp")
 BOOT_PORTS = ("67/udp", "69/udp", "4011/udp", "8067/tcp")
-_SSH, _ENGINE, _CONSUL, _PORTAINER, _STACKENGINE = 22, 2376, 8501, 9443, (8000, 8001, 8443)
+PORTAINER_PORT = 9443
+_SSH, _ENGINE, _CONSUL, _STACKENGINE = 22, 2376, 8501, (8000, 8001, 8443)
 
 
 @dataclass(frozen=True)
 class FirewallSpec:
-    """The first three fields are those of the configuration.
+    """The first three fields are those of the configuration. `members` also has `closed_ports.members`.
 
     :ivar apis: TCP ports for `admins`, unless `ports` names them.
     :ivar peers: digest of the addresses of the cluster's hosts. A list would grow the state quadratically.
@@ -31,6 +32,7 @@ class FirewallSpec:
     :ivar boot: interfaces on which the host runs a boot service.
     :ivar vrrp: its cluster has a floating address, whose network may be one that `members` does not cover.
     :ivar tunnel: UDP port of the private network; 0 without one.
+    :ivar guests: `closed_ports.admins`, for each of the `apis` that is not SSH.
     """
 
     admins: tuple[str, ...]
@@ -43,6 +45,7 @@ class FirewallSpec:
     boot: tuple[str, ...] = ()
     vrrp: bool = False
     tunnel: int = 0
+    guests: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
 
     @property
     def cluster_ports(self) -> tuple[str, ...]:
@@ -53,7 +56,8 @@ class FirewallSpec:
         """`ports`, with the entries for `apis` and `tunnel`."""
         # A peer behind NAT may send from any address, and WireGuard does not answer strangers.
         tunnel = {f"{self.tunnel}/udp": ("all",)} if self.tunnel else {}
-        return {**{f"{port}/tcp": ("admins",) for port in self.apis}, **tunnel, **self.ports}
+        apis = {port: ("admins", *self.guests.get(port, ())) for port in map("{}/tcp".format, self.apis)}
+        return {**apis, **tunnel, **self.ports}
 
     def entries(self, port: str) -> list[tuple[str, ...]]:
         """Return the sources of each entry that covers a port."""
@@ -82,8 +86,10 @@ def cluster_ports(overlay: int) -> tuple[str, ...]:
 
 
 def api_ports(cluster: ClusterSpec) -> set[int]:
-    """Return the TCP ports of Docker's and Consul's APIs."""
-    return {_ENGINE, cluster.swarm.port, _CONSUL}
+    """Return the TCP ports of Docker's and Consul's APIs, and of the container manager."""
+    manager = cluster.manager
+    consoles = _STACKENGINE if manager.driver.on_hosts else (PORTAINER_PORT,) if manager.portainer else ()
+    return {_ENGINE, cluster.swarm.port, _CONSUL, *consoles}
 
 
 def covers(entry: str, port: str) -> bool:
@@ -108,12 +114,19 @@ def digest(addresses: Iterable[str]) -> str:
     return text and hashlib.sha256(text.encode()).hexdigest()[:16]
 
 
-def _without_everyone_at_consul(given: Mapping[str, Any]) -> dict[str, Any]:
+def _with_exceptions(given: Mapping[str, Any], closed: Mapping[str, Any], cluster: ClusterSpec) -> dict[str, Any]:
+    """Return the fields with which a firewall admits the clients that `closed_ports` names."""
+    admins, members = closed.get("admins", []), closed.get("members", [])
+    guests = {"guests": {f"{port}/tcp": admins for port in sorted(api_ports(cluster))}} if admins else {}
+    return {"members": [*dict.fromkeys((*given["members"], *members))], **guests, **_consul_clients(given, admins)}
+
+
+def _consul_clients(given: Mapping[str, Any], guests: Iterable[str]) -> dict[str, Any]:
     """Return other `ports` if `admins` admits everyone, because Consul's API asks for no client certificate."""
     named, port = [one for one in given["admins"] if ip_network(one).prefixlen], f"{_CONSUL}/tcp"
     if len(named) == len(given["admins"]) or any(covers(entry, port) for entry in given["ports"]):
         return {}
-    return {"ports": {**given["ports"], port: named or ["members"]}}
+    return {"ports": {**given["ports"], port: [*named, *guests] or ["members"]}}
 
 
 def derive(fleet: Fleet, hosts: Iterable[str]) -> dict[str, dict[str, Any]]:
@@ -136,11 +149,10 @@ def derive(fleet: Fleet, hosts: Iterable[str]) -> dict[str, dict[str, Any]]:
             "boot": [boot.interface for boot in fleet.boot if boot.place == name and boot.interface != LOOPBACK]
         }
         if cluster := fleet.clusters.get(host.cluster or ""):
-            swarm, manager = cluster.swarm, cluster.manager
-            apis |= {*api_ports(cluster), *(_STACKENGINE if manager.driver.on_hosts else ())}
-            apis |= {_PORTAINER} if manager.portainer else set()
+            swarm = cluster.swarm
+            apis |= api_ports(cluster)
             found[name].update(peers=peers[cluster.id], overlay=swarm.data_path_port, interface=swarm.interface or "")
-            found[name] |= _without_everyone_at_consul(host.features[NAME])
+            found[name] |= _with_exceptions(host.features[NAME], host.features.get("closed_ports", {}), cluster)
             if cluster.private_network:
                 found[name]["tunnel"] = cluster.private_network.port
         if host.pool in vrrp:

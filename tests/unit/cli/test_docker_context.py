@@ -3,6 +3,7 @@ from __future__ import annotations
 import json
 import stat
 from collections.abc import Callable
+from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
 
@@ -12,6 +13,7 @@ from typer.testing import CliRunner
 from metalswarm.cli import context as context_module
 from metalswarm.cli.context import context_meta, docker_line, other_access, store_paths, write_private
 from metalswarm.errors import InputError, MetalError
+from metalswarm.features.closed_ports import workstation
 from metalswarm.settings.secrets.credentials import Credentials
 from tests.unit.small_fleet import document, small_fleet
 
@@ -58,6 +60,21 @@ def create(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., str
         )
 
     return create
+
+
+@pytest.mark.parametrize("manager", [{"driver": "portainer"}, {}], ids=["Portainer", "StackEngine"])
+def test_the_host_of_a_console_admits_the_workstation_although_it_is_a_worker(tmp_path, monkeypatch, manager) -> None:
+    wanted, admitted = document(), []
+    blue = wanted["clusters"]["blue"]
+    blue |= {"managers": ["n1"], "manager": (manager or blue["manager"]) | {"nodes": ["n2"]}}
+    fleet = small_fleet(tmp_path, wanted)
+    monkeypatch.setattr(context_module, "_times_out", lambda address, port: port in (8000, 9443))
+    monkeypatch.setattr("metalswarm.project.stack.Stack", lambda name: None)
+    monkeypatch.setattr("metalswarm.project.stack.open_context", lambda *given: nullcontext())
+    monkeypatch.setattr("metalswarm.cli.interrupt.begin_run", lambda: None)
+    monkeypatch.setattr(workstation, "admit_workstation", lambda ctx, hosts: admitted.extend(hosts))
+    context_module._admit(fleet, Credentials.from_config({}, {}), fleet.clusters["blue"], None)
+    assert admitted == ["n2"]
 
 
 def description(config: Path, name: str) -> str:

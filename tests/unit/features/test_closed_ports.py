@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -19,6 +20,7 @@ from metalswarm.features.closed_ports.host import Host
 from metalswarm.features.closed_ports.plan import FEATURE, compare_list
 from metalswarm.features.closed_ports.spec import bmc_entries
 from metalswarm.features.contract import FeatureChange, Member, MemberChange
+from metalswarm.features.firewall.plan import FEATURE as FIREWALL
 from metalswarm.host import firewall
 from metalswarm.settings.load import load_fleet
 from metalswarm.settings.secrets.credentials import Credentials
@@ -174,6 +176,23 @@ def test_the_preview_names_an_upgrade_and_each_exception() -> None:
     assert "closed to strangers and containers (no service restarts)" in line()
     assert "containers reach 2475, bmc" in line(True, containers=[2475, "bmc"])
     assert "open to everyone" in line(True, enabled=False)
+
+
+@pytest.mark.parametrize("admins", ["10.0.9.1", "0.0.0.0/0"])
+def test_a_firewall_admits_the_exceptions_too(admins: str) -> None:
+    clusters = {"blue": {"managers": ["n1"], "manager": {"driver": "portainer"}}}
+    closed = {"admins": ["10.0.8.0/24"], "members": ["10.0.7.7"]}
+    rules = FIREWALL.spec(fleet_of([1], clusters=clusters, closed_ports=closed, firewall={"admins": [admins]}), "n1")
+    assert rules
+
+    def reached(client: str) -> set[int]:
+        return {port for port in (22, 2376, 2377, 2475, 8501, 9443) if rules.admits(client, f"{port}/tcp")}
+
+    strangers = {22, 2376, 2475, 9443} if admins == "0.0.0.0/0" else set()
+    assert reached("10.0.6.6") == strangers
+    assert reached("10.0.8.8") == strangers | {2376, 2475, 8501, 9443}
+    assert reached("10.0.7.7") == {22, 2376, 2377, 2475, 8501, 9443}
+    assert re.search("also from 10.0.8.0/24;.* members, 10.0.7.7", str(FIREWALL.describe(None, rules, first=True)))
 
 
 def test_no_rule_concerns_the_port_of_ssh() -> None:

@@ -27,7 +27,8 @@ pytestmark = pytest.mark.root
 OWN, MEMBER, WORKSTATION, STRANGER, FORMER, BMC, ADMIN = 2, 11, 12, 13, 14, 15, 16
 PREFIXES = ("10.75.0.", "fd00:75::")
 CONTAINER = {"10.75.0.": "172.18.0.2", "fd00:75::": "fd00:18::2"}
-OTHER, APIS, CONSUL = {"22", "9100", "53/udp"}, {"2376", "2475", "8501"}, {"8501"}
+OTHER, CONSUL, STACKENGINE = {"22", "9100", "53/udp"}, {"8501"}, {"8000", "8001", "8443"}
+APIS = {"2376", "2475"} | CONSUL | STACKENGINE
 ALL = OTHER | APIS | {"2377", "7946", "8300", "8301", "8477", "4789/udp", "7946/udp", "8301/udp"}
 # Arguments: client, server, ports. Nothing listens, so the kernel refuses a packet that has passed the rules.
 PROBE = """
@@ -87,8 +88,9 @@ class Network:
     def call(self, *arguments: str, stdin: str = "") -> str:
         return self.shell(str(self.script), *arguments, stdin=stdin)
 
-    def install(self, **exceptions: object) -> None:
+    def install(self, manager: object = None, **exceptions: object) -> None:
         wanted = document() | {"closed_ports": exceptions}
+        wanted["clusters"]["blue"] |= {"manager": manager} if manager else {}
         wanted["clusters"]["blue"]["backup"] = {"volumes": {"to": ["n1", "n2"]}}
         spec = FEATURE.spec(small_fleet(self.root, wanted), "n1")
         assert spec
@@ -97,8 +99,8 @@ class Network:
         self.call("install", OWNER, f"{PREFIXES[0]}{WORKSTATION}", "", stdin=listed)
         self.call("admit", OWNER, f"{PREFIXES[1]}{WORKSTATION}")
 
-    def reached(self, client: int, prefix: str) -> set[str]:
-        return set(self.others.run(sys.executable, "-c", PROBE, f"{prefix}{client}", f"{prefix}{OWN}", *ALL).split())
+    def reached(self, client: int, prefix: str, ports: Collection[str] = ALL) -> set[str]:
+        return set(self.others.run(sys.executable, "-c", PROBE, f"{prefix}{client}", f"{prefix}{OWN}", *ports).split())
 
     def reached_by_container(self, server: int, prefix: str) -> set[str]:
         return set(
@@ -148,6 +150,20 @@ def test_each_client_reaches_its_ports_only(network: Network, prefix: str) -> No
     (network.root / "clients").write_text("abc\n")
     network.call("containers")
     assert network.reached_by_container(OWN, prefix) == network.reached_by_container(MEMBER, prefix) == OTHER | CONSUL
+
+
+def test_portainers_console_is_closed_although_docker_publishes_it(network: Network) -> None:
+    """Docker forwards IPv4 to the container, and its proxy listens for IPv6. A user has published 443:9443."""
+    ports = {"443", "9443"}
+    for port in ports:
+        rule = f"PREROUTING ! -i docker_gwbridge -p tcp --dport {port} -j DNAT --to {CONTAINER[PREFIXES[0]]}:9443"
+        network.shell("-c", f"iptables -t nat -A {rule}")
+    network.install({"driver": "portainer"}, admins=[f"{prefix}{ADMIN}" for prefix in PREFIXES])
+    for prefix in PREFIXES:
+        assert network.reached(STRANGER, prefix, ports) == {"443"}
+        assert [network.reached(client, prefix, ports) for client in (WORKSTATION, ADMIN, MEMBER)] == [ports] * 3
+    assert network.reached(STRANGER, PREFIXES[0], STACKENGINE) == STACKENGINE
+    assert "their rules" not in network.call("observe")
 
 
 def test_exceptions_open_what_they_name(network: Network) -> None:
