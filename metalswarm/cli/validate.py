@@ -34,7 +34,7 @@ _NO_DOCKER = (
 @app.command(
     help="Check stack files (Pulumi.<stack>.yaml) with their Compose files, included files and inventory files, and "
     "list all problems. With several stack files, also find servers, backup repositories and seeds that two of "
-    "them use. Only the seeds and encrypted settings need Pulumi's backend and the passphrase."
+    "them use. Only the seeds, encrypted settings and running clusters with public addresses need Pulumi's backend."
 )
 def validate(
     files: Annotated[
@@ -51,7 +51,8 @@ def validate(
 ) -> None:
     if show and not has_docker():
         raise typer.BadParameter("needs the docker command here, version 23 or newer", param_hint="--show")
-    checked, claims = validate_files(files or _stack_files(root), root=root, decrypt=decrypt_settings)
+    paths = files or _stack_files(root)
+    checked, claims = validate_files(paths, root=root, decrypt=decrypt_settings, unencrypted=_read_unencrypted)
     failed = bool(claims)
     for file in checked:
         error, prepared = (file.error, {}) if file.fleet is None else _check_compose_files(file.fleet, file.root)
@@ -77,6 +78,17 @@ def validate(
 
 def _echo(text: str, *, err: bool = False, nl: bool = True) -> None:
     typer.echo(masked(text), err=err, nl=nl)
+
+
+def _read_unencrypted(stack: str, root: Path) -> set[str]:
+    """Ask the state. The files can be checked without it, such as before the stack exists."""
+    from metalswarm.project.stack import Stack
+
+    try:
+        return Stack(stack, root).unencrypted()
+    except SettingsError:
+        _echo(f"stack {stack}: its state cannot be read here, so its clusters are checked as new ones", err=True)
+        return set()
 
 
 def _compare_stacks(checked: Sequence[Checked]) -> bool:

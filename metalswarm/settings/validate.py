@@ -5,9 +5,10 @@ from __future__ import annotations
 import json
 import os
 import re
-from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
@@ -121,8 +122,16 @@ class Checked:
     fleet: Fleet | None = None
 
 
+ReadUnencrypted = Callable[[str, Path], Collection[str]]
+"""Gets a stack's name and the project's folder, and returns the ids of its clusters without a private network."""
+
+
 def validate_files(
-    paths: Iterable[Path], *, root: Path | None = None, decrypt: Decrypt | None = None
+    paths: Iterable[Path],
+    *,
+    root: Path | None = None,
+    decrypt: Decrypt | None = None,
+    unencrypted: ReadUnencrypted = lambda *_: (),
 ) -> tuple[tuple[Checked, ...], tuple[str, ...]]:
     """Check stack files, included files and inventory files.
 
@@ -130,7 +139,7 @@ def validate_files(
         above with a `Pulumi.yaml`.
     :returns: the result for each file, and a line for every host that two stacks use.
     """
-    checked = tuple(_check(path, root or _project_of(path), decrypt) for path in dict.fromkeys(paths))
+    checked = tuple(_check(path, root or _project_of(path), decrypt, unencrypted) for path in dict.fromkeys(paths))
     stacks = {str(each.path): each.fleet for each in checked if each.fleet is not None}
     return checked, claimed_twice(stacks)
 
@@ -150,7 +159,7 @@ def kind_of(data: Mapping[str, Any]) -> FileKind:
     return FileKind.INCLUDE if keys and keys <= set(HostIntent.model_fields) else FileKind.INVENTORY
 
 
-def _check(path: Path, root: Path, decrypt: Decrypt | None) -> Checked:
+def _check(path: Path, root: Path, decrypt: Decrypt | None, unencrypted: ReadUnencrypted) -> Checked:
     problems = Problems()
     try:
         is_stack = _STACK_NAME.fullmatch(path.name)
@@ -166,9 +175,10 @@ def _check(path: Path, root: Path, decrypt: Decrypt | None) -> Checked:
         if kind is FileKind.STACK and _leaves_hosts_to_program(data, root):
             return Checked(path, root, "valid, without hosts: the program has them, and `pulumi preview` checks it")
         if kind is FileKind.STACK:
-            owner = f"{root.resolve().name}/{path.stem.removeprefix('Pulumi.')}"
+            stack = path.stem.removeprefix("Pulumi.")
+            owner, running = f"{root.resolve().name}/{stack}", cache(partial(unencrypted, stack, root))
             warnings: list[str] = []
-            fleet = load_stack(data, path.name, root=root, owner=owner, warnings=warnings)
+            fleet = load_stack(data, path.name, root=root, owner=owner, warnings=warnings, unencrypted=running)
             warnings += _absent_secrets(fleet, data["config"])
             return Checked(path, root, "\n  warning: ".join([_of_stack(fleet), *warnings]), fleet=fleet)
         if kind is FileKind.INCLUDE:

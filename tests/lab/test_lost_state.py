@@ -11,12 +11,15 @@ import pytest
 import yaml
 
 from lab.api import Lab
+from tests.lab.backups import says
 from tests.lab.handmade import AdoptedStack, HandMade
+from tests.lab.internet import public_address
 from tests.lab.labs import small_lab
 from tests.lab.stack import LabStack
+from tests.lab.two_pools import two_pools
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("metalswarm/commands/adopt", "metalswarm/cli/adopt.py")
+COVERS = ("metalswarm/commands/adopt", "metalswarm/cli/adopt.py", "metalswarm/features/private_network")
 
 UNITS = ("docker.service", "consul.service", "stackengine.service")
 
@@ -87,3 +90,37 @@ def test_a_cluster_of_ours_comes_back_and_nothing_restarts(
     assert set(after.project.up().expect().changes) == {"same"}
     done = after.command("status", "--stack", "dev")
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.job("public")
+def test_a_cluster_on_public_addresses_is_not_taken_for_a_new_one(pulumi_bin: Path) -> None:
+    """It runs without a private network, as those of release 0.6 do. Docker is stopped on its worker."""
+    with small_lab(hosts=2, routed=True) as lab:
+        stack = two_pools(lab, pulumi_bin)
+        cluster = stack.fleet["clusters"]["blue"]
+        del stack.fleet["pools"]["n3"]
+        for name, host in stack.inventory["hosts"].items():
+            host |= {"address": public_address(lab.spec, name), "ssh": {"address": host["address"]}}
+        cluster["private_network"] = False
+        stack.up().expect()
+        del cluster["private_network"]
+        assert set(stack.preview().expect().changes) == {"same"}
+
+        def running() -> list[str]:
+            shown = "cat /etc/machine-id /etc/metalswarm-ports/list; ls -d /etc/metal*; systemctl show -p InvocationID"
+            return [stack.ssh("n1", f"{shown} consul docker"), stack.ssh("n2", f"{shown} consul")]
+
+        stack.ssh("n2", "systemctl stop docker.socket docker.service")
+        untouched = running()
+        shutil.rmtree(stack.project.state / ".pulumi")
+        stack.project.run("stack", "init", "dev").expect()
+        refused = stack.up()
+        for host in ("n1", "n2"):
+            errors = [one["message"] for one in refused.diagnostics("error") if one.get("urn", "").endswith(host)]
+            assert "`clusters.blue.private_network: false`" in "".join(errors), refused.output
+        assert running() == untouched
+
+        cluster["private_network"] = False
+        stack.up().expect()
+        assert running() == untouched
+        says(stack, "status")

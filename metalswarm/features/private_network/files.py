@@ -100,7 +100,7 @@ class Survey:
     :ivar in_kernel: the kernel has WireGuard.
     :ivar route: destination and interface of each IPv4 route.
     :ivar link: interface and MTU on the way to each peer.
-    :ivar swarm: the address that it advertises as a swarm node.
+    :ivar member: the addresses that it advertises as a swarm node and as a Consul agent.
     :ivar port_taken: another program listens on the tunnel's port.
     :ivar client: address of this SSH connection's client. Like `nameserver`, it is empty once the tunnel is up.
     """
@@ -109,7 +109,7 @@ class Survey:
     in_kernel: bool = False
     route: tuple[str, ...] = ()
     link: tuple[str, ...] = ()
-    swarm: str = ""
+    member: tuple[str, ...] = ()
     port_taken: bool = False
     client: str = ""
     nameserver: tuple[str, ...] = ()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from metalswarm.consul import spec as consul
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault
 from metalswarm.features.contract import MemberChange, OnHost
@@ -41,7 +42,7 @@ class Host(OnHost[TunnelSpec, Seen]):
         if spec is None:
             return
         others = "".join(f"{peer.outer}\n" for peer in peers_of(ctx.fleet, spec.cluster) if peer != spec.own)
-        survey = SCRIPT.ask(self.ssh, Survey, "survey", str(spec.port), stdin=others)
+        survey = SCRIPT.ask(self.ssh, Survey, "survey", str(spec.port), consul.CONFIG, stdin=others)
         # A working host must get its peers in any case.
         if not self._installed.confirmed or (old and old.mtu < spec.mtu):
             cluster = ctx.fleet.clusters[spec.cluster].name

@@ -111,9 +111,9 @@ def objections(cluster: str, spec: TunnelSpec, survey: Survey, *, first: bool) -
     :param first: the host is new to the stack.
     """
     setting, host = f"clusters.{cluster}.{NAME}", spec.own.host
-    if first and survey.swarm not in ("", spec.own.address):
+    if first and (others := {*survey.member} - {spec.own.address}):
         yield (
-            f"it is in a swarm already, with the address {survey.swarm}, which cannot change",
+            f"it is in a cluster already, with the address {min(others)}, which cannot change",
             f"set `{setting}: false` in the stack file; or create a new cluster with it, and move the hosts there",
         )
     for destination, link in (route.split() for route in survey.route):

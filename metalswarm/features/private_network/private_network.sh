@@ -24,7 +24,7 @@ load() {
 }
 
 case $1 in
-survey) # argument: the port; standard input: the outer address of each peer
+survey) # arguments: the port, Consul's configuration; standard input: the outer address of each peer
     command -v wg-quick >/dev/null || echo 'missing wireguard-tools'
     command -v nft >/dev/null || echo 'missing nftables'
     if unshare -n ip link add $link type wireguard 2>/dev/null; then
@@ -36,7 +36,9 @@ survey) # argument: the port; standard input: the outer address of each peer
         awk '$1 != "default" {for (at = 2; at < NF; at++) if ($at == "dev") {print "route", $1, $(at + 1); break}}'
     sed 's/^/route get /' | ip -o -force -batch - 2>/dev/null | sed -n 's/.* dev \([^ ]*\).*/\1/p' | sort -u |
         while read -r name; do echo "link $name $(cat "/sys/class/net/$name/mtu")"; done
-    if systemctl -q is-active docker; then echo "swarm $(timeout 20 docker info -f '{{.Swarm.NodeAddr}}')"; fi
+    if systemctl -q is-active docker; then echo "member $(timeout 20 docker info -f '{{.Swarm.NodeAddr}}')"; fi
+    # A stopped or locked engine tells no address, and Consul's agent has the same one.
+    [ ! -e "$3" ] || sed -n 's/.*"bind_addr": *"\([^"]*\)".*/member \1/p' "$3"
     is_up || [ -z "$(ss -Hlun "sport = :$2")" ] || echo 'port_taken yes'
     is_up && exit # from now on, an address in the range may be that of a peer
     cat /etc/resolv.conf /run/systemd/resolve/resolv.conf 2>/dev/null | awk '$1 == "nameserver" {print $1, $2}'

@@ -1,6 +1,7 @@
 """Addresses, refusals and member lists of a private network. tests/lab/test_private_network.py runs the tunnels."""
 
 import base64
+import json
 import re
 import subprocess
 from contextlib import nullcontext
@@ -21,6 +22,7 @@ from metalswarm.features.private_network.files import SCRIPT, Survey
 from metalswarm.features.private_network.plan import FEATURE, objections
 from metalswarm.features.private_network.status import MeshStatus
 from metalswarm.host.firewall import Filter
+from metalswarm.host.script import parse_result
 from metalswarm.settings.load import load_fleet
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.wait import Run
@@ -155,7 +157,7 @@ def test_a_tunnel_does_not_change_before_its_host_has_left_its_cluster(load, blu
         (Survey(route=("198.18.0.0/16 metalswarm0", "128.0.0.0/1 tun0"), link=("eth0 1480",)), ""),
         (Survey(route=("198.18.7.0/24 eth1",)), "its route to 198.18.7.0/24 on eth1"),
         (Survey(link=("eth0 1500", "eth1 1450")), "private_network: {mtu: 1390}"),
-        (Survey(swarm="203.0.113.1"), "in a swarm already"),
+        (Survey(member=("203.0.113.1",)), "in a cluster already"),
         (Survey(port_taken=True), "listens on 51820/udp"),
         (Survey(client="192.0.2.9", nameserver=("127.0.0.53", "fe80::1%eth0")), ""),
         (Survey(client="198.18.3.4"), "contains the client of this SSH connection (198.18.3.4)"),
@@ -167,16 +169,28 @@ def test_a_host_that_cannot_carry_the_tunnel_is_refused(load, survey, words):
     assert [words in " ".join(one) for one in found] == [True] * bool(words)
 
 
-@pytest.mark.parametrize(("wg", "client"), [("exit 1", "198.18.3.4"), ("exit 0", "")])
-def test_the_survey_names_the_ssh_client_unless_it_may_come_through_the_tunnel(tmp_path, wg, client):
+def survey_without_docker(tmp_path, wg):
     programs = {"wg": wg, **dict.fromkeys(("ip", "ss", "unshare"), "exit 0"), "systemctl": "exit 1"}
     for name, text in programs.items():
         (tmp_path / name).write_text(f"#!/bin/sh\n{text}\n")
         (tmp_path / name).chmod(0o755)
     environment = {"PATH": f"{tmp_path}:/usr/bin:/bin", "SSH_CONNECTION": "198.18.3.4 50000 203.0.113.1 22"}
-    command = ["sh", "-c", SCRIPT.text, "sh", "survey", "51820"]
-    said = subprocess.run(command, env=environment, input="", capture_output=True, text=True, check=True).stdout
-    assert "".join(re.findall(r"^client (.*)", said, re.MULTILINE)) == client
+    command = ["sh", "-c", SCRIPT.text, "sh", "survey", "51820", str(tmp_path / "consul.json")]
+    return parse_result(Survey, subprocess.check_output(command, env=environment, input="", text=True))
+
+
+@pytest.mark.parametrize(("wg", "client"), [("exit 1", "198.18.3.4"), ("exit 0", "")])
+def test_the_survey_names_the_ssh_client_unless_it_may_come_through_the_tunnel(tmp_path, wg, client):
+    assert survey_without_docker(tmp_path, wg).client == client
+
+
+@pytest.mark.parametrize("has_tunnels", [False, True])
+def test_after_a_lost_state_a_member_whose_engine_is_stopped_keeps_its_address(load, tmp_path, has_tunnels):
+    spec = FEATURE.spec(load(), "a")
+    address = spec.own.address if has_tunnels else spec.own.outer
+    (tmp_path / "consul.json").write_text(json.dumps({"bind_addr": address, "server": True}, indent=2))
+    cures = [cure for _, cure in objections("blue", spec, survey_without_docker(tmp_path, "exit 0"), first=True)]
+    assert ["`clusters.blue.private_network: false`" in cure for cure in cures] == [True] * (not has_tunnels)
 
 
 @pytest.fixture

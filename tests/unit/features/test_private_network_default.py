@@ -3,17 +3,22 @@
 from __future__ import annotations
 
 import json
+import os
 import subprocess
 from collections.abc import Collection, Mapping
 from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
+from typer.testing import CliRunner
 
+from metalswarm.cli.validate import app
 from metalswarm.cluster.quorum import membership, refusals
 from metalswarm.features.private_network.files import RULES_UNIT, UNITS
 from metalswarm.features.private_network.plan import FEATURE
 from metalswarm.features.saved_members import members_in, unencrypted_clusters
+from metalswarm.project.pulumi_cli import ask_pulumi
 from metalswarm.settings.load import load_fleet
 from metalswarm.settings.spec import Fleet
 
@@ -81,6 +86,39 @@ def test_a_released_cluster_stays_as_it_is_when_it_gets_a_public_host() -> None:
     assert not refusals(membership(old, "blue"), membership(new, "blue"))
     (line,) = FEATURE.describe_services(old, new, {})
     assert "the public addresses of n2 is not encrypted" in line
+
+
+@pytest.mark.integration
+def test_validate_knows_from_the_state_that_a_cluster_runs_without_one(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, pulumi_bin: Path
+) -> None:
+    """Only a private network would refuse this MTU."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PATH", str(pulumi_bin.parent), prepend=os.pathsep)
+    for name, value in {"HOME": tmp_path, "BACKEND_URL": f"file://{tmp_path}", "SKIP_UPDATE_CHECK": "true"}.items():
+        monkeypatch.setenv(f"PULUMI_{name}", str(value))
+    monkeypatch.setenv("PULUMI_CONFIG_PASSPHRASE", "right")
+    fleet = {
+        "inventory": [{"hosts": {"n1": PUBLIC | {"bmc": "none"}}}],
+        "clusters": {"blue": {"managers": ["n1"], "swarm": {"mtu": 1500}}},
+        "pools": {"core": {"cluster": "blue", "hosts": ["n1"]}},
+    }
+    Path("Pulumi.yaml").write_text("name: shop\nruntime: python\n")
+    Path("Pulumi.dev.yaml").write_text(yaml.safe_dump({"config": {"metalswarm:fleet": fleet}}))
+
+    def validate() -> tuple[int, bool]:
+        done = CliRunner().invoke(app, [], catch_exceptions=False)
+        return done.exit_code, "checked as new ones" in done.output
+
+    assert validate() == (1, True)
+    ask_pulumi(tmp_path, "stack", "init", "dev")
+    assert validate() == (1, False)
+    state, kind = json.loads(ask_pulumi(tmp_path, "stack", "export")), "pulumi-python:dynamic/metalswarm:ConsulMember"
+    outputs = {"host": "n1", "cluster": "blue", "access": PUBLIC}
+    state["deployment"]["resources"] = [{"urn": f"urn:pulumi:dev::shop::{kind}::n1", "type": kind, "outputs": outputs}]
+    Path("state.json").write_text(json.dumps(state))
+    ask_pulumi(tmp_path, "stack", "import", "--file", "state.json")
+    assert validate() == (0, False)
 
 
 def test_a_cluster_that_loses_its_last_public_address_is_told_how_to_keep_it() -> None:
