@@ -35,6 +35,7 @@ from metalswarm.docker.networks import changes_networks, refuse_cut_off
 from metalswarm.docker.package import RUNTIME_RULE, ensure_package, refuse_own_command, renew_runtime
 from metalswarm.docker.packet_filter import find_lost_rules, restore_forwarding
 from metalswarm.docker.records import erase_container_records, remove_stopped_tasks
+from metalswarm.docker.runtime import refuse_bypass
 from metalswarm.docker.spec import RENEW_BEFORE_DAYS, TLS_PORT, EngineResult, EngineSpec
 from metalswarm.docker.store import ImageStore, requested_store
 from metalswarm.errors import SILENT, HostError, HostFault, PlanRefused
@@ -280,6 +281,7 @@ def _configured(
     ensure_active(ssh, paths.UNIT, deadline=deadline, restarted=bool(reasons), data=data)
     version = _answering(ssh, deadline)
     check_tls(ssh, TLS_PORT, authority=authority, deadline=deadline, refuses_hosts=True)
+    refuse_bypass(ssh, spec)  # while the host is still drained
     ssh.write(paths.STARTED, now.to_json(), mode=0o600)
     if not spec.ahead:
         ssh.remove(paths.RECONFIGURED)
@@ -318,7 +320,9 @@ def _kept(ctx: Context, ssh: Ssh, spec: EngineSpec) -> EngineResult:
     if not unit.up:
         ctx.run.progress(f"{host}: starting the kept engine, which was stopped")
         start(ssh, paths.UNIT, deadline=deadline, data=data_folder(ssh, spec.data_root).path)
-    return EngineResult(_answering(ssh, deadline), "", "", "", "", "")
+    version = _answering(ssh, deadline)
+    refuse_bypass(ssh, spec)
+    return EngineResult(version, "", "", "", "", "")
 
 
 def _certificate(

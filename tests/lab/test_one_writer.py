@@ -5,11 +5,15 @@ from itertools import groupby
 import pytest
 
 from metalswarm.features.one_writer.plan import PATH
+from tests.lab.backups import says
 from tests.lab.database import DB, database_stack
+from tests.lab.labs import small_lab
+from tests.lab.stack import failure
+from tests.lab.two_pools import two_pools
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
-COVERS = ("metalswarm/features/one_writer",)
+COVERS = ("metalswarm/features/one_writer", "metalswarm/docker/runtime.py")
 
 SHARED = {"labels": {"metalswarm.shared": "true"}}
 FILES = {
@@ -88,3 +92,30 @@ def test_a_new_container_starts_only_after_the_old_one_has_ended():
         interrupt_network(db)
         await_containers(db, 4, "db")
         assert len(turns(db, "db")) > 4, "without the wrapper, this outage gives two writers"
+
+
+@pytest.mark.job("runtime")
+def test_a_default_runtime_must_call_the_wrapper(pulumi_bin):
+    """`direct` is runc by its own path, and so stands for crun. `passing` looks for runc, as NVIDIA's runtime does."""
+    with small_lab(hosts=1) as lab:
+        stack = two_pools(lab, pulumi_bin)
+        stack.fleet["pools"] = {"n1": stack.fleet["pools"]["n1"]}
+        daemon, program = stack.fleet["docker"]["daemon"], "/usr/local/bin/passing"
+        daemon["runtimes"] = {"direct": {"path": "/usr/sbin/runc"}, "passing": {"path": program}}
+        daemon["default-runtime"] = "direct"
+        assert "default runtime direct does not call runc" in failure(stack.up(), "n1", "DockerEngine")
+
+        stack.ssh("n1", f"""printf '#!/bin/sh\\nexec runc "$@"\\n' >{program}; chmod +x {program}""")
+        daemon["default-runtime"] = "passing"
+        stack.up().expect()
+        says(stack, "status")
+        assert stack.ssh("n1", "docker ps --all --quiet; docker images --all --quiet") == ""
+
+        stack.ssh("n1", f"sed -i 's,exec runc,exec /usr/sbin/runc,' {program}")
+        status = stack.metalswarm("status", "--stack", "dev")
+        assert (status.returncode, "is not called by Docker's default runtime" in status.stdout) == (1, True)
+        refused = stack.up("--refresh")
+        assert (refused.ok, "remove `docker.daemon.default-runtime`" in refused.output) == (False, True)
+        del daemon["default-runtime"]
+        stack.up().expect()
+        says(stack, "status")

@@ -68,6 +68,7 @@ for _path, _result in {
     "docker.data.refuse_lost_membership": None,
     "docker.package.renew_runtime": None,
     "docker.packet_filter.find_lost_rules": None,
+    "docker.runtime.bypassing_runtime": "",
     "features.backups.host.install_programs": None,
     "features.one_writer.host.is_executable": True,
     "features.closed_ports.remote.source_addresses": [],

@@ -1,5 +1,7 @@
 """The wrapper of runc on a host."""
 
+from metalswarm.docker.runtime import bypassing_runtime, refuse_bypass
+from metalswarm.docker.spec import EngineSpec
 from metalswarm.errors import PlanRefused
 from metalswarm.features.contract import OnHost
 from metalswarm.features.one_writer.plan import PATH, SCRIPT, State, make_room, state_of
@@ -7,11 +9,16 @@ from metalswarm.ssh.session import Ssh
 
 
 class Host(OnHost[bool, State]):
+    _seen = State.MISSING
+
     def observe(self) -> State:
-        return read_state(self.ssh) if self.spec or self.change.expected else State.MISSING
+        if self.spec or self.change.expected:
+            self._seen = read_state(self.ssh)
+        is_bypassed = self.spec and self._seen is State.INSTALLED and bypassing_runtime(self.ssh)
+        return State.BYPASSED if is_bypassed else self._seen
 
     def prepare(self) -> None:
-        if read_state(self.ssh) is State.FOREIGN:
+        if self._seen is State.FOREIGN:
             raise PlanRefused(
                 f"cannot install the wrapper of runc that keeps a second container from a bound volume, because {PATH} "
                 f"{State.FOREIGN}",
@@ -22,6 +29,10 @@ class Host(OnHost[bool, State]):
     def apply(self) -> str:
         (install if self.spec else uninstall)(self.ssh)
         return ""
+
+    def verify(self) -> None:
+        if self.spec:
+            refuse_bypass(self.ssh, EngineSpec.of(self.ctx.fleet, self.host))
 
 
 def install(ssh: Ssh) -> None:

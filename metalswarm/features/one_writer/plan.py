@@ -19,6 +19,7 @@ class State(StrEnum):
     MISSING = "is missing"
     OUTDATED = "has other contents, or is not executable"
     FOREIGN = "is another program"
+    BYPASSED = "is not called by Docker's default runtime"
     INSTALLED = "is installed"
 
 

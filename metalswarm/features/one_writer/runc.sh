@@ -39,6 +39,9 @@ refuse() {
 [ -n "$runc" ] || refuse "runc is not installed: $0 is only its wrapper"
 if [ -z "$creates" ] || [ -z "$bundle" ]; then exec "$runc" "$@"; fi
 
+# The container by which metalswarm/docker/runtime.sh tests another default runtime.
+! grep -qF '"/metalswarm-runtime-probe"' "$bundle/config.json" || refuse "the wrapper of runc was called"
+
 # Docker's data directory. The containers of other programs mount nothing from it.
 data=$(sed -n "s|.*\"source\": *\"\([^\"]*\)/containers/$id/.*|\1|p" "$bundle/config.json" | head -n 1)
 [ -n "$data" ] || exec "$runc" "$@"

@@ -3,11 +3,15 @@
 import json
 import os
 import subprocess
+from contextlib import nullcontext
 
 import pytest
 
-from metalswarm.errors import PlanRefused
+from metalswarm.docker import runtime
+from metalswarm.docker.spec import EngineSpec
+from metalswarm.errors import HostError, PlanRefused
 from metalswarm.features.one_writer.plan import PATH, SCRIPT
+from metalswarm.script_files import read_script
 from tests.waiting import wait_for
 
 NEW = "new|created|shop_db.1.new"
@@ -169,6 +173,28 @@ def test_a_task_that_a_later_one_has_replaced_gives_up(engine):
 def test_the_wait_ends_with_its_cause(engine):
     engine.write("sbin/runc", SCRIPT.replace("seconds=300", "seconds=1"))
     assert engine.refusal().startswith("the task shop_db.1.old still writes the volume shop_data after 1 s")
+
+
+def test_it_answers_the_probe_of_another_runtime(engine):
+    engine.write("config.json", compact({"process": {"args": ["/metalswarm-runtime-probe"]}}))
+    assert f"*'{engine.refusal()}'*" in read_script("metalswarm.docker", "runtime.sh")
+
+
+@pytest.mark.parametrize(
+    ("settings", "cure"),
+    [
+        ({"daemon": {"default-runtime": "crun"}}, "remove `docker.daemon.default-runtime`"),
+        ({"keep": True}, "remove `default-runtime` from /etc/docker/daemon.json"),
+        ({}, ""),
+        ({"daemon": {"default-runtime": "nvidia"}}, ""),
+        ({"keep": True, "authority": ""}, ""),
+    ],
+)
+def test_a_runtime_that_bypasses_it_is_refused_unless_the_update_replaces_it(monkeypatch, settings, cure):
+    monkeypatch.setattr(runtime, "bypassing_runtime", lambda ssh: "crun")
+    spec = EngineSpec(**{"host": "n1", "access": None, "authority": "blue", **settings})
+    with pytest.raises(HostError, match=cure) if cure else nullcontext():
+        runtime.refuse_bypass(None, spec)
 
 
 def test_a_running_member_gets_it_without_a_drain_and_keeps_nothing_when_it_leaves(stack, machine):
