@@ -112,6 +112,10 @@ class Pebble(ExitStack):
     def forget(self, domain: str) -> None:
         httpx.post(f"http://{self._address}:8055/clear-a", json={"host": domain}, trust_env=False).raise_for_status()
 
+    def is_revoked(self, serial: str) -> bool:
+        url, tls = f"https://{self._address}:15000/cert-status-by-serial/{serial}", trusting(self._certificate)
+        return httpx.get(url, verify=tls, trust_env=False).raise_for_status().json()["Status"] == "Revoked"
+
     @property
     def orders(self) -> int:
         return (self._folder / "pebble.log").read_text().count("orders in the db")

@@ -17,8 +17,8 @@ COMMAND = HostScript(
     installed="/usr/local/sbin/metalswarm-https",
 )
 _MODULES = (
-    *("consul", "inspection", "lego", "main", "orders", "plan"),
-    *("proxy", "rehearsal", "routes", "settings", "store", "swarm"),
+    *("acme", "consul", "inspection", "lego", "main", "orders", "plan"),
+    *("proxy", "rehearsal", "revocation", "routes", "settings", "store", "swarm"),
 )
 PROGRAM = program_files(
     HOME,

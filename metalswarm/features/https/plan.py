@@ -32,6 +32,7 @@ class Https(TimerFeature[HttpsRole]):
             changes.append(f"the HTTPS certificates are replaced with new ones from {issuer}")
         elif old.seed_number != new.seed_number:
             changes.append(f"the HTTPS certificates are replaced with new ones from {issuer}, which have new keys")
+            changes.append("the old certificates and the old account are then revoked")
         elif replace(old, proxies=new.proxies) == new:
             changes.append("the list of HTTPS proxies is updated")
         return Line("; ".join(changes) or f"the renewal of HTTPS certificates from {issuer} is updated")

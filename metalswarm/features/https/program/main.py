@@ -2,6 +2,8 @@
 
 renew            order the certificates that are missing or due; a timer does this every minute
 renew DOMAIN...  order these now, without regard to the ACME server's rate limits
+revoke           revoke the certificates and accounts of earlier seeds now; `renew` does this with pauses
+exposed          print those that are still valid, and why
 report           print the state of each domain as JSON
 routes [SERVICE...]
                  ask the proxy about its routes, and print the result as JSON
@@ -27,6 +29,7 @@ from .orders import await_proxies, due_domains, order
 from .plan import OWN, DomainReport, day, wildcard_for
 from .proxy import serves_another
 from .rehearsal import rehearse
+from .revocation import describe_exposed, revoke_exposed
 from .settings import JOINED, HttpsError, Settings
 from .store import Store, write_file
 from .swarm import wanted_domains
@@ -43,11 +46,13 @@ def renew(store: Store, *forced: str) -> None:
     obstacle = ""
     try:
         store.sync()
+        _revoke_due(store)  # a failed order must not keep an old account alive
         records = store.records()
         # Waiting for the lock also awaits the result of another manager's order.
         is_ordering = any(attempt.failures and not attempt.error for attempt in map(records.attempt, domains))
         if forced or is_ordering or due_domains(records, domains):
             store.consul.run_locked([sys.executable, "-IS", store.settings.home, "order", *forced])
+            _revoke_due(store)
     except HttpsError as error:
         obstacle = str(error)
         raise
@@ -59,6 +64,22 @@ def renew(store: Store, *forced: str) -> None:
         _write_faults(store, domains)
     if failed := [domain for domain in forced if store.records().attempt(domain).error]:
         raise HttpsError(f"no new certificate for {', '.join(failed)}")
+
+
+def _revoke_due(store: Store) -> None:
+    if store.records().exposed(time.time()):
+        revoke_exposed(store, wanted_domains(store.settings))
+
+
+def revoke(store: Store) -> None:
+    store.sync()
+    revoke_exposed(store, wanted_domains(store.settings), at_once=True)
+    if left := describe_exposed(store):
+        raise HttpsError("\n".join(left))
+
+
+def print_exposed(store: Store) -> None:
+    sys.stdout.writelines(f"{line}\n" for line in describe_exposed(store))
 
 
 def order_under_lock(store: Store, *forced: str) -> None:
@@ -154,6 +175,8 @@ def _log(line: str) -> None:
 _COMMANDS: dict[str, Callable[..., object]] = {
     "renew": renew,
     "order": order_under_lock,
+    "revoke": revoke,
+    "exposed": print_exposed,
     "report": report,
     "routes": routes,
     "join": join,

@@ -93,6 +93,8 @@ def _obtain(store: Store, domain: str) -> None:
     by_dns = settings.uses_dns(domain)
     lego = Lego.find(settings, json.loads(Path(settings.home, DNS_VARIABLES).read_text()) if by_dns else {})
     account = records.account(settings.email, lego.major)
+    if valid := records.valid(domain, time.time()):  # a new seed revokes them, also after their renewal
+        store.save(records.name("replaced", domain), {"certificates": valid})
     with tempfile.TemporaryDirectory(dir=settings.home) as directory:
         work = Path(directory)
         for path, text in records.entries.get(account, {}).items():

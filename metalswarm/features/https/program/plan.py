@@ -44,7 +44,7 @@ class Certificate:
 
 @dataclass(frozen=True)
 class Attempt:
-    """The last order for a domain.
+    """The last order for a domain, or the last request for a revocation.
 
     :ivar failures: orders since the last success. One counts from its start, so that a crash does not repeat it.
     :ivar addresses: of the domain in DNS at that time.
@@ -65,6 +65,19 @@ class Attempt:
         if addresses != self.addresses:
             minutes = min(minutes, _PAUSE_MINUTES_AFTER_NEW_DNS)
         return self.began + 60 * minutes
+
+
+@dataclass(frozen=True)
+class Exposed:
+    """A private key from the time of an earlier seed: that of a certificate, or that of the account in an entry."""
+
+    key: str = field(repr=False)
+    certificate: Certificate | None = None
+    entry: str = ""
+
+    @property
+    def digest(self) -> str:
+        return hashlib.sha256(self.key.encode()).hexdigest()[:16]
 
 
 @dataclass(frozen=True)
@@ -126,8 +139,32 @@ class Records:
 
     def needs_order(self, domain: str, now: float) -> bool:
         issued = self._issued(domain)
-        has_old_key = self.entries.get(self.name("seed", domain), {"number": 1})["number"] < self.seed_number
+        has_old_key = self._seed_of(domain) < self.seed_number
         return not self.own(domain) and (issued is None or now >= issued.renews or has_old_key)
+
+    def valid(self, domain: str, now: float) -> list[dict[str, Any]]:
+        """Return each unexpired `certificate` that was issued for a domain, with the number of its `seed`."""
+        issued = [*self.entries.get(self.name("replaced", domain), {}).get("certificates", ())]
+        current = self.entries.get(self.name("certificate", domain))
+        if current and all(one["certificate"]["key"] != current["key"] for one in issued):
+            issued.append({"certificate": current, "seed": self._seed_of(domain)})
+        return [one for one in issued if one["certificate"]["ends"] > now]
+
+    def exposed(self, now: float) -> list[Exposed]:
+        """Return the accounts and certificates of earlier seeds that this server still honours."""
+        found = []
+        for subject in self._subjects("account"):
+            number, entry = re.search(r"-(\d+)", subject), self.name("account", subject)
+            if (int(number[1]) if number else 1) < self.seed_number:
+                files = self.entries[entry]
+                found += [Exposed(files[path], entry=entry) for path in files if path.endswith(".key")]
+        for issued in (one for domain in self._subjects("certificate") for one in self.valid(domain, now)):
+            if issued["seed"] < self.seed_number:
+                found.append(Exposed(issued["certificate"]["key"], Certificate(**issued["certificate"])))
+        return [one for one in found if self.revocation(one).failures or not self.revocation(one).began]
+
+    def revocation(self, exposed: Exposed) -> Attempt:
+        return Attempt(**self.entries.get(self.name("revocation", exposed.digest), {}))
 
     def account(self, email: str, lego_major: int = 4) -> str:
         """Return the name of the ACME account's entry. Its key can order certificates, so each seed has its own.
@@ -151,6 +188,14 @@ class Records:
         if error and self.needs_order(domain, now):
             return f"{expiry}, and was not renewed: {error}"
         return expiry if now >= first.warns else ""
+
+    def _seed_of(self, domain: str) -> int:
+        return int(self.entries.get(self.name("seed", domain), {"number": 1})["number"])
+
+    def _subjects(self, kind: str) -> list[str]:
+        """Return the subjects of this server's entries of one kind."""
+        subjects = {name.split("/")[1] for name in self.entries if name.startswith(f"{kind}/")}
+        return sorted(subject for subject in subjects if self.name(kind, subject) in self.entries)
 
     def _all_own(self) -> list[Certificate]:
         return [Certificate(**entry) for entry in self.entries.get(OWN, ())]

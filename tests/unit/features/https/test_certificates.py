@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import os
 import re
+from dataclasses import replace
 from types import SimpleNamespace
 
 import httpx
@@ -12,6 +13,10 @@ import pytest
 
 from lab.mirror import ensure_program
 from metalswarm.compose.generated.own_certificates import read_own_certificates
+from metalswarm.features.https.program.acme import Acme
+from metalswarm.features.https.program.lego import Lego
+from metalswarm.features.https.program.settings import HttpsError
+from metalswarm.features.https.program.store import Store, write_file
 from metalswarm.features.https.release import encode_pairs
 from metalswarm.features.https.status import HttpsStatus
 from metalswarm.features.notify import tick
@@ -228,6 +233,51 @@ def test_a_new_seed_gives_a_site_a_new_key(cluster, shop):
     cluster.managers[0].pass_time("shop.test", 600)
     cluster.managers[0].run("renew")
     assert cluster.await_site("shop.test") == renewed
+
+
+def test_a_new_seed_revokes_what_the_old_one_could_read_when_no_visitor_gets_it(cluster, shop, tmp_path):
+    (first, second), pebble = cluster.managers, cluster.pebble
+    serve(cluster, "shop.test", "closed.test")
+    pebble.point("closed.test", ADDRESSES[0])
+    first.run("renew", "shop.test", "closed.test")
+    renewed, closed = cluster.await_site("shop.test", former=shop), cluster.await_site("closed.test")
+    records = Store(first.settings).records()
+    for path, text in records.entries[records.account(first.settings.email)].items():
+        write_file(tmp_path / path, text)
+    assert not any(map(pebble.is_revoked, (shop, renewed, closed)))
+
+    serve(cluster, "shop.test")
+    pebble.forget("shop.test")
+    for manager in cluster.managers:
+        manager.configure(seed_number=manager.settings.seed_number + 1)
+    with always_answering(lambda: second.visit("shop.test")):
+        first.pass_time("shop.test", 600)
+        first.run("renew")
+        assert [*map(pebble.is_revoked, (shop, renewed, closed))] == [True, False, True], "its order has failed"
+        assert "a certificate for shop.test from before the new seed is still valid" in first.run("revoke", fails=True)
+        with pytest.raises(HttpsError, match="deactivated"):
+            Lego(replace(first.settings, lego=str(cluster.programs.lego / "lego")), 4, {}).order(tmp_path, "a.test", 30)
+
+        pebble.point("shop.test", ADDRESSES[1])
+        first.configure(proxies=[*ADDRESSES, "192.0.2.1"])  # this namespace has no route to it
+        orders = pebble.orders
+        first.run("renew", "shop.test")
+        current = cluster.await_site("shop.test", former=renewed)
+        assert not pebble.is_revoked(renewed), "a silent proxy may still serve it"
+
+        first.configure(proxies=[*ADDRESSES], ca=pebble.root.read_text())
+        first.run("renew")
+        assert "CERTIFICATE_VERIFY_FAILED" in first.run("exposed")
+        first.configure(**pebble.settings)
+        first.run("renew")
+        assert not pebble.is_revoked(renewed), "a failure is retried only after a pause"
+        second.run("revoke")
+    assert [*map(pebble.is_revoked, (renewed, current))] == [True, False]
+    assert (second.run("exposed"), pebble.orders) == ("", orders + 1)
+
+    again = Acme(first.settings)  # as after a crash
+    again.revoke(records.certificates("shop.test")[0])
+    again.deactivate(next(tmp_path.rglob("*.key")).read_text())
 
 
 def test_a_proxy_that_does_not_serve_its_hosts_copy_is_reported(cluster, shop):

@@ -72,6 +72,11 @@ def test_a_wildcard_covers_its_names_with_one_order_and_is_renewed(cluster, majo
     cluster.await_site(f"www.{zone}", former=serial)
     assert (cluster.pebble.orders, cluster.pebble.accounts) == (orders + 2, accounts)
 
+    configure(cluster, cluster.dns.variables, seed_number=first.settings.seed_number + 1)
+    assert "an ACME account" in first.run("exposed")
+    first.run("renew")
+    assert (cluster.pebble.is_revoked(serial), first.run("exposed")) == (True, "")
+
 
 def test_a_site_without_an_address_gets_a_certificate_and_other_zones_use_port_80(cluster, major):
     first, updates = cluster.managers[0], cluster.dns.updates
