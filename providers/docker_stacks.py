@@ -68,7 +68,7 @@ class DockerStacksProvider(HostResource):
         from metalswarm.deployment.deploy import deploy_stacks
         from metalswarm.deployment.image_volumes import image_notes
         from metalswarm.features.https.gate import RouteGate
-        from metalswarm.features.https.release import await_managers, provide_certificates
+        from metalswarm.features.https.release import await_managers, provide_certificates, refuse_relayed_ranges
         from metalswarm.portainer.registration import register
         from metalswarm.portainer.update import prepare_update
         from metalswarm.swarm.membership.gates import wait_formed
@@ -79,6 +79,7 @@ class DockerStacksProvider(HostResource):
         volumes = ClusterVolumes(process.ctx(str(props["owner"])), str(props["cluster"]), process.warn)
         last = self._record(before, props)
         record = last.beginning(props)
+        gate = partial(RouteGate, cluster=str(props["cluster"]), root=Path.cwd(), warn=process.warn)
 
         @contextmanager
         def binding() -> Iterator[Mapping[str, Collection[str]]]:
@@ -108,6 +109,7 @@ class DockerStacksProvider(HostResource):
 
         try:
             record = replace(record, image_volumes=volumes.name_anonymous())
+            refuse_relayed_ranges(process.ctx(str(props["owner"])), str(props["cluster"]), Path.cwd())
             services = deploy_stacks(
                 process.ctx(str(props["owner"])),
                 str(props["cluster"]),
@@ -121,7 +123,7 @@ class DockerStacksProvider(HostResource):
                 warn=process.warn,
                 before={PORTAINER: prepare_update, HTTPS: await_managers},
                 after={PORTAINER: register, HTTPS: partial(provide_certificates, warn=process.warn)},
-                gate=partial(RouteGate, cluster=str(props["cluster"]), root=Path.cwd(), warn=process.warn),
+                gate=partial(gate, after_failure=last.tried is not None),
             )
             volumes.warn_of_unbound()
             volumes.verify()

@@ -10,6 +10,10 @@ from metalswarm.compose.deployment import Deployment
 from metalswarm.deployment.objects import Entry
 
 
+class Unproved(Problem):
+    """A version that has not started. The other services of its stage may be the cure."""
+
+
 class Gate(Protocol):
     """The judge of one Docker stack's release, which fails with any problem. Problems are listed by service."""
 
@@ -30,7 +34,7 @@ class Gate(Protocol):
         """
 
     def review(self, before: Sequence[Entry], judged: Collection[str]) -> dict[str, Problem]:
-        """Judge the other services after all releases have succeeded, if these releases may have affected them."""
+        """Return the faults that are left when all releases have succeeded. Nothing is undone for them."""
 
     def close(self) -> None:
         """Remove what `admit` has left running."""

@@ -14,7 +14,7 @@ from metalswarm.deployment.changed import Bound, rebound, service_actions, with_
 from metalswarm.deployment.cleanup import finish_removals, make_way, read_contents, remove_services
 from metalswarm.deployment.dependencies import Clearing, awaited_stack, neighbours_of, plan_clearings
 from metalswarm.deployment.drift import describe_left_alone, digest_service, is_as_recorded
-from metalswarm.deployment.gate import Gate
+from metalswarm.deployment.gate import Gate, Unproved
 from metalswarm.deployment.image_volumes import with_declared_volumes
 from metalswarm.deployment.images import resolve_rule
 from metalswarm.deployment.ingress import open_ports
@@ -330,7 +330,15 @@ class _StackSteps:
         # A trial needs the bindings of its volumes, and the turn, so that no drain ends its task.
         if self._bound is None and self._gate.watches(release.part(running)):
             self._steps.turn.deploy(self._ctx, release.name, self._note_bindings)
-        release.unreachable = self._gate.admit(with_bindings(stack, self._bound or {}), self._resolve_rule())
+        problems = self._gate.admit(with_bindings(stack, self._bound or {}), self._resolve_rule())
+        unproved = frozenset(name for name, problem in problems.items() if isinstance(problem, Unproved))
+        # The old version may need a service that would be removed along with the others.
+        may_wait = unproved < stage.services and not (self._late_removals.services or self._late_removals.ports)
+        if unproved and unproved == problems.keys() and may_wait:
+            self._tell(f"trying {', '.join(sorted(unproved))} again when the other services run")
+            release.put_off(unproved)
+        else:
+            release.unreachable = problems
 
     def _note_bindings(self, bound: Bound) -> None:
         self._bound = bound

@@ -16,6 +16,8 @@ from tests.lab.stand_ins import offer_images
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
 COVERS = ("metalswarm/features/https", "metalswarm/deployment/steps.py")
 
+GATEWAY_BRIDGE = "--subnet 172.29.0.0/16 --opt com.docker.network.bridge.name=docker_gwbridge docker_gwbridge"
+
 
 class Shop:
     """A server that answers with its version. Its own health check asks 127.0.0.1."""
@@ -65,12 +67,20 @@ def test_a_version_that_the_proxy_cannot_reach_replaces_none_that_it_can(pulumi_
     with small_lab(hosts=1) as lab:
         offer_images(lab.spec, "traefik")
         shop = Shop(LabStack(tmp_path / "project", pulumi_bin, lab))
+        clustered = shop.stack.fleet
+        alone = {"core": {"purpose": "docker", "hosts": ["n1"], "generation": 1}}
+        shop.stack.fleet = clustered | {"clusters": {}, "pools": alone}
+        shop.stack.up().expect()
+        shop.stack.ssh("n1", f"docker network create {GATEWAY_BRIDGE}")
+        shop.stack.fleet = clustered
         shop.write("1", "0.0.0.0:80", 80)
         shop.stack.up().expect()
         with always_answering(shop.visit, pause=0.3):
             listen_on_loopback(shop)
             change_port_and_version(shop)
             name_a_wrong_port(shop)
+            crash(shop)
+            trust_the_real_gateway(shop)
         keep_the_api_private(shop)
         break_the_router(shop)
         break_the_port_by_hand(shop)
@@ -93,6 +103,19 @@ def change_port_and_version(shop: Shop) -> None:
 def name_a_wrong_port(shop: Shop) -> None:
     shop.write("3", "0.0.0.0:8000", 8080)
     assert "change the port in the labels of shop_web from 8080 to 8000" in shop.refusal()
+
+
+def crash(shop: Shop) -> None:
+    shop.write("4", "nowhere:8000", 8000)
+    assert "shop_web was not updated, because its new version has ended" in shop.refusal()
+    assert (shop.visit().text, shop.services()) == ("3\n", ["https_proxy", "shop_web"])
+
+
+def trust_the_real_gateway(shop: Shop) -> None:
+    """The settings let expect 172.18.0.1, as they do for an adopted host."""
+    label = "traefik.http.middlewares.office.ipallowlist.sourcerange"
+    shop.write("3", "0.0.0.0:8000", 8000, {label: "172.29.0.0/16"})
+    assert "Docker relays them from 172.29.0.1" in shop.refusal()
 
 
 def keep_the_api_private(shop: Shop) -> None:

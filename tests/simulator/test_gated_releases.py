@@ -9,12 +9,14 @@ import pytest
 
 from metalswarm.advice import Problem
 from metalswarm.deployment import manager
+from metalswarm.deployment.gate import Unproved
 from tests.simulator import test_guards
 from tests.simulator.test_guards import Start, User
 from tests.simulator.test_releases import running
 
 start = test_guards.start
 PROBLEM = Problem("the proxy cannot serve it", "correct it")
+UNPROVED = Unproved("it has not started", "correct it")
 
 
 @pytest.fixture
@@ -37,7 +39,7 @@ def gate(user: User, monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
     gate.watches = lambda stack: stack.name == "blog" and "web" in stack.document["services"]
 
     def create(ctx, **given):
-        gate.ctx = ctx
+        gate.ctx, gate.after_failure = ctx, given["after_failure"]
         return gate
 
     monkeypatch.setattr("metalswarm.features.https.gate.RouteGate", create)
@@ -68,6 +70,26 @@ def test_a_refused_version_removes_no_service(user, services, gate) -> None:
     del services["memcached"]
     services["web"] = service("blog:2")
     assert PROBLEM.what in user.fails("up")
+    assert (running(user, "blog_web"), running(user, "blog_memcached")) == (["blog:1"], ["memcached:1"])
+
+
+@pytest.mark.parametrize(("needed", "runs"), [("memcached:2", "blog:2"), ("memcached:3", "blog:1")])
+def test_a_version_that_does_not_start_is_tried_again_after_the_others_and_never_passes_unproved(
+    user, services, gate, needed, runs
+) -> None:
+    gate.admit = lambda *given: {} if running(user, "blog_memcached") == [needed] else {"blog_web": UNPROVED}
+    services.update(web=service("blog:2"), memcached=service("memcached:2"))
+    (user.succeeds if runs == "blog:2" else user.fails)("up")
+    assert (running(user, "blog_web"), running(user, "blog_memcached")) == ([runs], ["memcached:2"])
+
+
+def test_an_unproved_version_removes_no_service(user, services, gate) -> None:
+    services["worker"] = service("worker:1")
+    user.succeeds("up")
+    gate.admit = lambda *given: {"blog_web": UNPROVED}
+    del services["memcached"]
+    services["web"] = service("blog:2")
+    assert UNPROVED.what in user.fails("up")
     assert (running(user, "blog_web"), running(user, "blog_memcached")) == (["blog:1"], ["memcached:1"])
 
 
@@ -116,4 +138,6 @@ def test_a_broken_route_of_another_stack_fails_the_update(user, services, gate) 
     gate.review = lambda before, judged: {} if "shop_db" in judged else {"shop_db": PROBLEM}
     services["web"] = service("blog:2")
     assert PROBLEM.what in user.fails("up")
-    assert running(user, "blog_web") == ["blog:2"]
+    assert (running(user, "blog_web"), gate.after_failure) == (["blog:2"], False)
+    assert PROBLEM.what in user.fails("up")
+    assert gate.after_failure

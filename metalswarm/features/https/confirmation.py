@@ -14,10 +14,18 @@ from metalswarm.deployment.restore import container_of, restore_service
 from metalswarm.features.https.containers import LONG_PATIENCE, SHORT_PATIENCE, Container
 from metalswarm.features.https.managers import ask_proxies
 from metalswarm.features.https.probes import Probes
-from metalswarm.features.https.program.routes import CLOSED, PARTLY_CLOSED, REJECTED, RouteFault, declared_ports
+from metalswarm.features.https.program.routes import (
+    CLOSED,
+    PARTLY_CLOSED,
+    PROXY_SERVICE,
+    REJECTED,
+    RouteFault,
+    declared_ports,
+)
 from metalswarm.features.https.status import Routes, route_problem
 from metalswarm.wait import Pending, wait_until
 
+CHECK_PROXIES = "run `metalswarm status`, which shows the state of the managers and of the service https_proxy"
 _PROXY_SECONDS = 60.0
 # Traefik reads the labels once a second. Until then, its answers are about the former labels.
 _REFRESH_SECONDS = 2.0
@@ -42,25 +50,51 @@ class Confirmation:
         self._ctx, self._cluster, self._probes = ctx, ctx.fleet.clusters[cluster], probes
         self._cluster_id, self._labels, self._before = cluster, labels, before
         self._faulty_since: float | None = None
+        self.doubts: Collection[str] = ()
+        """The services that :meth:`judge` has found with a fault or without a proxy."""
 
     def judge(self, foreign: Collection[str], warn: Callable[[str], None]) -> dict[str, Problem]:
-        """Return the services that no proxy serves. Other faults are warnings, because no release cures them.
+        """Return the services that no proxy serves. No rollback cures the other faults.
 
         :param foreign: Traefik's names that the files of other Docker stacks define.
         """
         routes = self._await_routes()
         failures = {fault.service: fault for fault in reversed(routes.faults()) if is_failure(routes, fault, foreign)}
-        for problem in routes.problems(without=failures):
-            warn(f"{problem.what}\n  next: {problem.next_step}")
-        if not routes.answers:
-            warn(f"{self._cluster.name}: no proxy runs, so nothing serves {', '.join(sorted(self._labels))}")
-        for warning in routes.warnings():
-            warn(warning)
+        self.doubts = {fault.service for fault in routes.faults()} if routes.reports() else {*self._labels}
+        _warn_of(routes, warn)
         found = {name: self._explain(fault) for name, fault in sorted(failures.items())}
         problems = {name: self._undo(name, problem, failures[name].kind) for name, problem in found.items()}
         if undone := [name for name in problems if problems[name] != found[name]]:
             self._await_former_routes(undone)
         return problems
+
+    def review(self, warn: Callable[[str], None]) -> dict[str, Problem]:
+        """Return a lasting fault of each service, also if only some proxies have it."""
+        routes = self._await_routes()
+        if not (routes.are_sound or any(is_failure(routes, fault, ()) for fault in routes.faults())):
+            routes = self._await_recovery()
+        _warn_of(routes, warn)
+        if not routes.reports():
+            what = f"{self._cluster.name}: no proxy answers, so nothing serves {', '.join(sorted(self._labels))}"
+            return {PROXY_SERVICE: Problem(what, CHECK_PROXIES)}
+        return {
+            fault.service: self._explain(fault) if is_failure(routes, fault, ()) else routes.problem_of(fault)
+            for fault in reversed(routes.faults())
+        }
+
+    def _await_recovery(self) -> Routes:
+        """Swarm lists the tasks of a dead host for up to a minute, and this update may be restarting hosts."""
+        ctx = self._ctx
+        patience = ctx.run.deadline(LONG_PATIENCE)
+
+        def probe() -> Routes | Pending:
+            is_late = patience.passed and not ctx.slots.changing(self._cluster.hosts)
+            routes = Routes(self._cluster.name, ask_proxies(ctx, self._cluster, self._labels))
+            seen = next((fault.text for fault in routes.faults()), "no proxy answers")
+            return routes if routes.are_sound or is_late else Pending(seen, last=routes)
+
+        what = f"all proxies serve {', '.join(sorted(self._labels))}"
+        return wait_until(what, probe, deadline=ctx.run.deadline(LONG_PATIENCE + ctx.fleet.deadlines.job))
 
     def _await_routes(self) -> Routes:
         run = self._ctx.run
@@ -140,6 +174,13 @@ class Confirmation:
 
     def _former_labels(self, name: str) -> Mapping[str, str]:
         return labels_of(self._before[name]) if name in self._before else {}
+
+
+def _warn_of(routes: Routes, warn: Callable[[str], None]) -> None:
+    for problem in routes.unknown():
+        warn(f"{problem.what}\n  next: {problem.next_step}")
+    for warning in routes.warnings():
+        warn(warning)
 
 
 def is_failure(routes: Routes, fault: RouteFault, foreign: Collection[str]) -> bool:

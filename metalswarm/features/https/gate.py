@@ -16,9 +16,10 @@ from metalswarm.deployment.deploy import read_stacks
 from metalswarm.deployment.manager import deploy_stack
 from metalswarm.deployment.objects import Entry, labels_of, name_of
 from metalswarm.deployment.restore import container_of, restore_service
-from metalswarm.features.https.confirmation import Confirmation, routing_labels
+from metalswarm.errors import ClusterError
+from metalswarm.features.https.confirmation import CHECK_PROXIES, Confirmation, routing_labels
 from metalswarm.features.https.probes import Probes
-from metalswarm.features.https.program.routes import PROXY_SERVICE, declared_ports, is_enabled
+from metalswarm.features.https.program.routes import PROXY_SERVICE, declared_ports, is_enabled, proxy_address
 from metalswarm.features.https.trial import Candidate, Trial
 from metalswarm.features.https.trial_service import (
     deploy_labels,
@@ -31,16 +32,25 @@ from metalswarm.masking import masked_output
 from metalswarm.parallel import in_parallel
 from metalswarm.wait import Pending, wait_until
 
-_PROXY_SECONDS = 30.0
 # One task may be on a dead host.
 _ASKED_TASKS = 3
 
 
-class RouteGate:
-    """The :class:`metalswarm.deployment.gate.Gate` of a Docker stack. Without `https`, it does nothing."""
+class _Doubts(set[tuple[str, str]]):
+    """The cluster and name of each service whose release has passed in this run, although its routes had a fault."""
 
-    def __init__(self, ctx: Context, cluster: str, root: Path, warn: Callable[[str], None]) -> None:
+
+class RouteGate:
+    """The :class:`metalswarm.deployment.gate.Gate` of a Docker stack. Without `https`, it does nothing.
+
+    :param after_failure: the last update has failed, possibly for a route of a stack that is not deployed again.
+    """
+
+    def __init__(
+        self, ctx: Context, cluster: str, root: Path, warn: Callable[[str], None], *, after_failure: bool = False
+    ) -> None:
         self._ctx, self._cluster, self._root, self._warn = ctx, cluster, root, warn
+        self._after_failure = after_failure
         self._trials: set[str] = set()
         self._replaced: list[Entry] = []  # services whose visitors go to a trial, as they were before the release
 
@@ -55,9 +65,9 @@ class RouteGate:
         if not (candidates := self._candidates(stage)):
             return {}
         trials = self._create_trials(stage, candidates, resolve)
-        verdicts = in_parallel(lambda name: trials[name].judge(self._warn), trials)
+        verdicts = in_parallel(lambda name: trials[name].judge(), trials)
         for name in candidates:
-            if name in trials and trials[name].serves:
+            if trials[name].serves:
                 self._replaced.append(candidates[name].current)
             else:
                 self._remove(f"{stage.name}_{trial_name(stage.name, name)}")
@@ -69,7 +79,9 @@ class RouteGate:
             return {}
         existing = {name_of(entry): entry for entry in before}
         confirmation = Confirmation(self._ctx, self._cluster, self._probes, labels, existing)
-        return confirmation.judge(self._names_of_other_stacks(stack.name), self._warn)
+        problems = confirmation.judge(self._names_of_other_stacks(stack.name), self._warn)
+        self._ctx.shared(_Doubts).update((self._cluster, name) for name in confirmation.doubts)
+        return problems
 
     def review(self, before: Sequence[Entry], judged: Collection[str]) -> dict[str, Problem]:
         if self._ctx.fleet.clusters[self._cluster].https is None:
@@ -77,10 +89,12 @@ class RouteGate:
         with self._probes.managers() as api:
             now = {name_of(entry): entry for entry in api.services()}
         own = {f"{stack}_{name}" for stack, name in self._routed_services()}
-        others = {name: labels_of(now[name]) for name in sorted(own.intersection(now).difference(judged))}
-        if not (others and any(_affects_others(entry, now.get(name_of(entry))) for entry in before)):
+        asked = {name for name in own if (self._cluster, name) in self._ctx.shared(_Doubts)}
+        if self._after_failure or any(_affects_others(entry, now.get(name_of(entry))) for entry in before):
+            asked |= own.difference(judged)
+        if not (labels := {name: labels_of(now[name]) for name in sorted(asked.intersection(now))}):
             return {}
-        return Confirmation(self._ctx, self._cluster, self._probes, others, {}).judge((), self._warn)
+        return Confirmation(self._ctx, self._cluster, self._probes, labels, {}).review(self._warn)
 
     def _routed_services(self) -> Iterator[tuple[str, str]]:
         for stack, normal in read_stacks(self._ctx, self._cluster, self._root).normal.items():
@@ -131,17 +145,17 @@ class RouteGate:
         former, ports = ({*declared_ports(given).values()} for given in (labels_of(current), labels))
         if not (is_enabled(labels_of(current)) and ports and (may_run_twice(service) or ports - former)):
             return None
-        if not (tasks := self._probes.serving_tasks(name_of(current))[:_ASKED_TASKS]):
+        if not (tasks := [*filter(proxy_address, self._probes.serving_tasks(name_of(current)))][:_ASKED_TASKS]):
             return None
 
-        def probe() -> set[int] | Pending | None:
+        def probe() -> set[int] | Pending:
             answer = self._probes.open_ports(tasks, former | ports)
-            return Pending("none runs, or its manager is unreachable", last=None) if answer is None else answer
+            return Pending("none runs, or its manager is unreachable") if answer is None else answer
 
-        open_ports = wait_until("the proxies were asked", probe, deadline=self._ctx.run.deadline(_PROXY_SECONDS))
-        if open_ports is None:
-            self._warn(f"{name_of(current)} is updated without a trial, because no proxy answers")
-        if not (open_ports and open_ports & former):
+        # This update may be starting the proxies.
+        what, deadline = f"a proxy can try {name_of(current)}", self._ctx.run.deadline(self._ctx.fleet.deadlines.swarm)
+        open_ports = wait_until(what, probe, deadline=deadline, next_step=CHECK_PROXIES)
+        if not open_ports & former:
             return None
         return Candidate(current, tasks[0], labels, open_ports, may_run_twice(service))
 
@@ -157,9 +171,11 @@ class RouteGate:
             resolve = "never"
         stack = replace(stage, document={**stage.document, "services": copies})
         if refusal := deploy_stack(ctx, self._cluster, self._probes.managers, stack, resolve):
-            reason = masked_output(refusal).splitlines()[-1]
-            self._warn(f"stack {stage.name} is deployed without a trial, which Docker refuses: {reason}")
-            return {}
+            raise ClusterError(
+                f"stack {stage.name} was not updated, because Docker refuses the trial of its new version",
+                seen=masked_output(refusal).splitlines()[-1],
+                next_step=f"correct {', '.join(sorted(candidates))} in the Compose files of that stack",
+            )
         with self._probes.managers() as api:
             entries = {name_of(entry): entry for entry in api.services()}
         return {

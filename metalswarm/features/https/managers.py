@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection
+from contextlib import suppress
+from ipaddress import IPv4Interface, ip_network
+from itertools import chain
 
 from metalswarm.advice import on_host
 from metalswarm.context import Context
@@ -19,6 +22,10 @@ from metalswarm.settings.spec import ClusterSpec
 _ASK = f"""
 systemctl --quiet is-active docker.service || {{ echo 'Docker Engine is stopped' >&2; exit 1; }}
 exec {COMMAND.installed} "$@"
+"""
+_GATEWAYS = """
+systemctl --quiet is-active docker.service || exit 0
+timeout 20 docker --host unix:///var/run/docker.sock network inspect --format '{{json .IPAM.Config}}' docker_gwbridge
 """
 
 
@@ -39,6 +46,14 @@ def ask_managers(ctx: Context, cluster: ClusterSpec) -> dict[str, list[DomainRep
     return in_parallel(ask, usable_managers(ctx, cluster))
 
 
+def ask_exposed(ctx: Context, cluster: ClusterSpec) -> list[str]:
+    """Return a line for each certificate and account of an earlier seed that is still valid, from the first answer."""
+    for host in usable_managers(ctx, cluster) if ctx.fleet.seed_number > 1 else ():
+        with suppress(HostError):  # the manager has a finding of its own
+            return connect(ctx, host).script(_ASK, "exposed").stdout.splitlines()
+    return []
+
+
 def ask_proxies(ctx: Context, cluster: ClusterSpec, services: Collection[str] = ()) -> dict[str, RouteReport | str]:
     """Return the routes of each manager that runs a proxy, or why it gave none.
 
@@ -53,6 +68,22 @@ def ask_proxies(ctx: Context, cluster: ClusterSpec, services: Collection[str] = 
         return RouteReport.of(content) if content else None
 
     return {host: answer for host, answer in in_parallel(ask, usable_managers(ctx, cluster)).items() if answer}
+
+
+def read_gateways(ctx: Context, cluster: ClusterSpec) -> list[IPv4Interface]:
+    """Return the addresses from which Docker relays IPv6 to the proxies, on the managers that answer."""
+
+    def ask(host: str) -> list[dict[str, str]]:
+        try:
+            return json.loads(connect(ctx, host).script(_GATEWAYS).stdout or "[]") or []
+        except HostError:
+            return []
+
+    gateways = set()
+    for config in chain.from_iterable(in_parallel(ask, usable_managers(ctx, cluster)).values()):
+        if (subnet := ip_network(config["Subnet"], strict=False)).version == 4:
+            gateways.add(IPv4Interface(f"{config.get('Gateway') or subnet[1]}/{subnet.prefixlen}"))
+    return sorted(gateways)
 
 
 def read_log(host: str) -> str:

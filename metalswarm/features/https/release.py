@@ -6,22 +6,44 @@ import json
 from collections.abc import Callable, Iterable
 from dataclasses import asdict
 from functools import partial
+from pathlib import Path
 
 from metalswarm.compose.generated.own_certificates import KeyPair, read_own_certificates
+from metalswarm.compose.services.routes import is_routed, service_labels
 from metalswarm.context import Context
-from metalswarm.errors import HostError, MetalError
+from metalswarm.deployment.deploy import read_stacks
+from metalswarm.errors import HostError, MetalError, PlanRefused
 from metalswarm.features.https.files import COMMAND, HOME, SETTINGS
 from metalswarm.features.https.host import Unprepared, render_settings
-from metalswarm.features.https.managers import ask_managers, read_log, usable_managers
+from metalswarm.features.https.managers import ask_managers, read_gateways, read_log, usable_managers
 from metalswarm.features.https.plan import FEATURE
 from metalswarm.features.https.program.plan import Certificate
 from metalswarm.features.https.program.settings import JOINED
-from metalswarm.features.https.status import HttpsStatus
+from metalswarm.features.https.status import HttpsStatus, exposed_keys
+from metalswarm.features.https.trusted_ranges import relayed_ranges
 from metalswarm.host.connection import connect
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import ClusterSpec
 from metalswarm.wait import Pending, wait_until
+
+
+def refuse_relayed_ranges(ctx: Context, cluster: str, root: Path) -> None:
+    """Repeat the preview's check of allow lists with the real gateways, which Docker may have chosen otherwise."""
+    spec = ctx.fleet.clusters[cluster]
+    if spec.https is None:
+        return
+    services = {
+        f"{stack}_{name}": service_labels(service)
+        for stack, normal in read_stacks(ctx, cluster, root).normal.items()
+        for name, service in (normal.get("services") or {}).items()
+        if is_routed(service)
+    }
+    if problems := [*relayed_ranges(spec.https, services, partial(read_gateways, ctx, spec))]:
+        raise PlanRefused(
+            f"the Docker stacks of {spec.name} cannot be deployed:\n  " + "\n  ".join(one.what for one in problems),
+            next_step="\n    ".join(one.next_step for one in problems),
+        )
 
 
 def await_managers(ctx: Context, cluster: str) -> None:
@@ -61,7 +83,7 @@ def _obstacle(ctx: Context, host: str) -> str:
 
 
 def provide_certificates(ctx: Context, cluster: str, *, warn: Callable[[str], None]) -> None:
-    """Deliver the user's certificates, and order the others. A failed order is a warning, because it is retried."""
+    """Deliver the user's certificates, and order the others. A failed order or revocation is retried."""
     spec = ctx.fleet.clusters[cluster]
     if spec.https is None:
         return
@@ -73,7 +95,7 @@ def provide_certificates(ctx: Context, cluster: str, *, warn: Callable[[str], No
     status = _await_proxies(ctx, spec)
     for line in status.lines():
         ctx.run.progress(line)
-    for problem in status.problems():
+    for problem in (*status.problems(), *exposed_keys(ctx, spec)):
         warn(f"{problem.what}\n  next: {problem.next_step}")
 
 

@@ -2,20 +2,34 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Any
 
 from metalswarm.advice import Problem, on_host
 from metalswarm.context import Context
+from metalswarm.deployment.objects import labels_of, name_of
+from metalswarm.errors import ClusterError, HostError
 from metalswarm.features.https.containers import general_cure
 from metalswarm.features.https.files import COMMAND
-from metalswarm.features.https.managers import ask_managers, ask_proxies, read_log
+from metalswarm.features.https.managers import ask_exposed, ask_managers, ask_proxies, read_gateways, read_log
 from metalswarm.features.https.program.plan import DomainReport
-from metalswarm.features.https.program.routes import CLOSED, PARTLY_CLOSED, REJECTED, RouteFault, RouteReport
+from metalswarm.features.https.program.routes import (
+    CLOSED,
+    PARTLY_CLOSED,
+    REJECTED,
+    RouteFault,
+    RouteReport,
+    is_enabled,
+)
 from metalswarm.features.https.spec import NAME
+from metalswarm.features.https.trusted_ranges import relayed_ranges
 from metalswarm.features.status import ClusterView, FeatureStatus
 from metalswarm.masking import masked_output
+from metalswarm.settings.spec import ClusterSpec
+from metalswarm.swarm.managers import ReachableManagers
 
 # Traefik notices a new or stopped task within a second or two.
 _RECHECK_SECONDS = 3.0
@@ -75,18 +89,21 @@ class Routes:
     def hosts_with(self, fault: RouteFault) -> list[str]:
         return [host for host, report in self.reports().items() if fault.text in (own.text for own in report.faults)]
 
-    def problems(self, *, without: Collection[str] = ()) -> Iterator[Problem]:
-        """Yield the faults and the proxies that gave no answer.
+    @property
+    def are_sound(self) -> bool:
+        return bool(self.reports()) and not self.faults()
 
-        :param without: services to leave out.
-        """
-        for fault in self.faults():
-            if fault.service not in without:
-                problem, hosts = route_problem(fault, fault.service), self.hosts_with(fault)
-                if len(hosts) == len(self.reports()):
-                    yield Problem(f"{self.cluster}: {problem.what}", problem.next_step)
-                else:
-                    yield Problem(f"{self.cluster}: on {', '.join(hosts)}, {problem.what}", _CHECK_NETWORK)
+    def problems(self) -> list[Problem]:
+        return [*map(self.problem_of, self.faults()), *self.unknown()]
+
+    def problem_of(self, fault: RouteFault) -> Problem:
+        problem, hosts = route_problem(fault, fault.service), self.hosts_with(fault)
+        if len(hosts) == len(self.reports()):
+            return Problem(f"{self.cluster}: {problem.what}", problem.next_step)
+        return Problem(f"{self.cluster}: on {', '.join(hosts)}, {problem.what}", _CHECK_NETWORK)
+
+    def unknown(self) -> Iterator[Problem]:
+        """Yield the managers that gave no answer."""
         for host, why in self.answers.items():
             if isinstance(why, str):
                 what = f"{self.cluster}: the routes of the proxy on {host} are unknown: {why}"
@@ -123,6 +140,7 @@ class HttpsStatus(FeatureStatus):
     :ivar answers: see :func:`ask_managers`.
     :ivar proxies: see :func:`ask_proxies`.
     :ivar wants_api: `https.options` turns Traefik's API on, so a router may lead to it.
+    :ivar leaks: ranges that trust strangers, and keys that an earlier seed has exposed.
     """
 
     key = NAME
@@ -131,6 +149,7 @@ class HttpsStatus(FeatureStatus):
     answers: Mapping[str, list[DomainReport] | str]
     proxies: Mapping[str, RouteReport | str] = field(default_factory=dict)
     wants_api: bool = False
+    leaks: Sequence[Problem] = ()
 
     @property
     def routes(self) -> Routes:
@@ -162,7 +181,7 @@ class HttpsStatus(FeatureStatus):
             if isinstance(why, str)
         ]
         certificates = filter(None, (domain.problem(self.cluster) for domain in self.domains()))
-        return [*self.routes.problems(), *self._published_api(), *certificates, *unknown]
+        return [*self.routes.problems(), *self._published_api(), *certificates, *self.leaks, *unknown]
 
     def _published_api(self) -> Iterator[Problem]:
         routers = {router for report in self.routes.reports().values() for router in report.api_routers}
@@ -211,4 +230,20 @@ def observe(ctx: Context, view: ClusterView) -> HttpsStatus | None:
         ctx.run.pause(_RECHECK_SECONDS)
         proxies = ask_proxies(ctx, cluster)
     wants_api = any(option.lower().startswith("--api") for option in cluster.https.options)
-    return HttpsStatus(cluster.name, ask_managers(ctx, cluster), proxies, wants_api)
+    ranges = relayed_ranges(cluster.https, _running_labels(ctx, cluster), partial(read_gateways, ctx, cluster))
+    leaks = [*(replace(one, what=f"{cluster.name}: {one.what}") for one in ranges), *exposed_keys(ctx, cluster)]
+    return HttpsStatus(cluster.name, ask_managers(ctx, cluster), proxies, wants_api, leaks)
+
+
+def _running_labels(ctx: Context, cluster: ClusterSpec) -> dict[str, Mapping[str, str]]:
+    """Return the labels of the routed services. A swarm that does not list them has a finding of its own."""
+    with suppress(ClusterError, HostError), ReachableManagers(ctx, cluster.id).open(None) as found:
+        services = found[0].services() if found else ()
+        return {name_of(entry): labels_of(entry) for entry in services if is_enabled(labels_of(entry))}
+    return {}
+
+
+def exposed_keys(ctx: Context, cluster: ClusterSpec) -> list[Problem]:
+    revoke = on_host(cluster.managers[0], f"{COMMAND.installed} revoke")
+    step = f"when that cause has ended, run {revoke}. The cluster also retries by itself"
+    return [Problem(f"{cluster.name}: {line}", step) for line in ask_exposed(ctx, cluster)]

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from metalswarm.advice import Problem
 from metalswarm.cluster.timer_records import ENDED
 from metalswarm.context import Context
+from metalswarm.deployment.gate import Unproved
 from metalswarm.deployment.manager import update_service
 from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of
 from metalswarm.errors import ClusterError
@@ -20,7 +21,7 @@ from metalswarm.features.https.managers import ask_proxies
 from metalswarm.features.https.probes import Probes
 from metalswarm.features.https.program.routes import RouteReport, declared_ports
 from metalswarm.features.https.status import route_problem
-from metalswarm.features.https.trial_service import is_same_version, with_one_task, with_routes
+from metalswarm.features.https.trial_service import is_same_version, start_period_of, with_one_task, with_routes
 from metalswarm.masking import masked_output
 from metalswarm.swarm.tasks.listing import read_candidates, task_of
 from metalswarm.swarm.tasks.task_errors import TaskErrors
@@ -68,13 +69,6 @@ class Candidate:
         return self.needed_ports - self.open_ports
 
 
-@dataclass(frozen=True)
-class _Unproved:
-    """A trial whose task has not become healthy."""
-
-    what: str
-
-
 class Trial:
     """One candidate, and its trial service as the API lists it."""
 
@@ -85,7 +79,7 @@ class Trial:
         self.serves = False
         """The task gets the visitors, and must stay until the release has ended."""
 
-    def judge(self, warn: Callable[[str], None]) -> Problem | None:
+    def judge(self) -> Problem | None:
         """Return the reason to refuse the next version."""
         candidate = self._candidate
         if is_same_version(candidate.current, self._service):
@@ -94,23 +88,16 @@ class Trial:
         if not candidate.may_run_twice:
             return None
         self._change(lambda trial: with_one_task(trial, candidate.current))
-        result = self._await_task()
-        if not isinstance(result, _Unproved):
-            return result or (self._take_visitors() if candidate.new_ports else None)
-        if candidate.new_ports:  # the new labels would cut off the old tasks
-            return self._refusal(f"its new version {result.what}", f"correct {candidate.name}, so that it starts")
-        # Swarm keeps the old task until a new one is healthy, and this release may bring a service that it waits for.
-        warn(f"{candidate.name} is updated without proof that the proxy reaches it: its trial task {result.what}")
-        return None
+        return self._await_task() or (self._take_visitors() if candidate.new_ports else None)
 
-    def _await_task(self) -> Problem | _Unproved | None:
-        start = self._ctx.fleet.deadlines.swarm if self._candidate.new_ports else LONG_PATIENCE
+    def _await_task(self) -> Problem | None:
+        start = self._ctx.fleet.deadlines.swarm + start_period_of(self._service)
         starting = self._ctx.run.deadline(start)
 
-        def probe() -> Problem | _Unproved | Pending | None:
+        def probe() -> Problem | Pending | None:
             result = self._look()
             if isinstance(result, Pending) and self._running_since is None and starting.passed:
-                return _Unproved(f"was not healthy after {starting} ({result.seen})")
+                return self._not_started(f"was not healthy after {start:.0f} s: {result.seen}")
             return result
 
         return wait_until(
@@ -121,7 +108,7 @@ class Trial:
             interval=_INTERVAL,
         )
 
-    def _look(self) -> Problem | _Unproved | Pending | None:
+    def _look(self) -> Problem | Pending | None:
         candidate = self._candidate
         with self._probes.managers() as api:
             task = next(iter(api.service_tasks([id_of(self._service)])), None)
@@ -148,12 +135,8 @@ class Trial:
                 return self._unreachable(port, container, "its new version")
         return Pending(f"port {port} is closed")
 
-    def _ended(self, task: Entry) -> Problem | _Unproved:
+    def _ended(self, task: Entry) -> Problem:
         what = f"has ended: {_error_of(task) or task['Status']['State']}"
-        container = self._probes.container(task)
-        is_left_to_swarm = self._running_since is None and (container is None or container.has_health_check)
-        if is_left_to_swarm and not self._candidate.new_ports:
-            return _Unproved(what)
         if task["Status"]["State"] in _TAKEN_AWAY:
             raise ClusterError(
                 f"service {self._candidate.name} was not updated, because Swarm has stopped its trial task",
@@ -164,7 +147,15 @@ class Trial:
             nodes = read_candidates(api)
         lines = TaskErrors(self._ctx).last_output([task_of(task)], nodes)[-_OUTPUT_LINES:]
         output = "".join(f"\n      | {line}" for line in lines)
-        return self._refusal(f"its new version {what}{output}", f"correct {self._candidate.name}, so that it starts")
+        container = self._probes.container(task)
+        has_run = self._running_since is not None or bool(container and not container.has_health_check)
+        return self._not_started(what + output, has_run=has_run)
+
+    def _not_started(self, what: str, *, has_run: bool = False) -> Problem:
+        name = self._candidate.name
+        cure = f"correct {name}, so that it starts. If it needs a change of another service, release that change first"
+        problem = self._refusal(f"its new version {what}", cure)
+        return problem if has_run else Unproved(problem.what, cure)
 
     def _take_visitors(self) -> Problem | None:
         """Serve from the trial task, because the new labels will send requests to a port that the old tasks lack."""

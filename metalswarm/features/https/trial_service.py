@@ -64,6 +64,12 @@ def is_same_version(current: Entry, trial: Entry) -> bool:
     return old == new and keeps_image(current, labels_of(trial)[IMAGE_LABEL])
 
 
+def start_period_of(trial: Entry) -> float:
+    """Return the seconds in which a failed health check does not count."""
+    check = trial["Spec"]["TaskTemplate"]["ContainerSpec"].get("Healthcheck") or {}
+    return float(check.get("StartPeriod") or 0) / 1e9
+
+
 def with_one_task(trial: Entry, current: Entry) -> Entry:
     template = trial["Spec"]["TaskTemplate"]
     if keeps_image(current, labels_of(trial)[IMAGE_LABEL]):

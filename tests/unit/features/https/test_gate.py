@@ -3,18 +3,27 @@
 from __future__ import annotations
 
 from contextlib import nullcontext
+from functools import cache
 from types import SimpleNamespace
 
 import pytest
 
 from metalswarm.advice import Problem
 from metalswarm.deployment import restore
+from metalswarm.deployment.gate import Unproved
 from metalswarm.deployment.release import Release
-from metalswarm.errors import ClusterError
+from metalswarm.errors import ClusterError, MetalError
 from metalswarm.features.https import confirmation as confirming
 from metalswarm.features.https import gate
 from metalswarm.features.https.confirmation import Confirmation
-from metalswarm.features.https.program.routes import CLOSED, REJECTED, RouteFault, RouteReport
+from metalswarm.features.https.program.routes import (
+    CLOSED,
+    PARTLY_CLOSED,
+    PROXY_NETWORK,
+    REJECTED,
+    RouteFault,
+    RouteReport,
+)
 from metalswarm.features.https.trial import Candidate, Trial
 from metalswarm.masking import keep_secrets
 from metalswarm.wait import Run
@@ -40,8 +49,9 @@ class Swarm:
 
     def __init__(self, current, run=None):
         self.current, self.removed, self.run = current, [], run or Run()
-        cluster = SimpleNamespace(name="blue")
-        self.fleet = SimpleNamespace(clusters={"blue": cluster}, deadlines=SimpleNamespace(swarm=5))
+        cluster = SimpleNamespace(name="blue", hosts=("n1", "n2"), https="on")
+        self.fleet = SimpleNamespace(clusters={"blue": cluster}, deadlines=SimpleNamespace(swarm=5, job=3600))
+        self.shared, self.slots = cache(lambda kind: kind()), SimpleNamespace(changing=lambda hosts: [])
 
     def with_run(self, run):
         return SimpleNamespace(fleet=self.fleet, run=run)
@@ -91,7 +101,7 @@ def test_a_paused_change_of_the_port_is_undone_before_its_trial_stops_serving(st
 
     def create_trials(*given):
         route_gate._trials.add("shop_web--trial")
-        return {"web": SimpleNamespace(judge=lambda warn: None, serves=True)}
+        return {"web": SimpleNamespace(judge=lambda: None, serves=True)}
 
     route_gate._candidates = lambda stage: {"web": Candidate(old, {}, {}, {80}, may_run_twice=True)}
     route_gate._create_trials = create_trials
@@ -102,13 +112,14 @@ def test_a_paused_change_of_the_port_is_undone_before_its_trial_stops_serving(st
 
 def test_an_ordinary_word_that_is_a_secret_is_hidden_in_dockers_refusal(monkeypatch):
     keep_secrets({"horse": "PASSWORD"})
-    swarm, warnings = Swarm(entry("shop:1")), []
+    swarm = Swarm(entry("shop:1"))
     monkeypatch.setattr(gate, "Probes", swarm.probes)
     monkeypatch.setattr(gate, "deploy_stack", lambda *given: "invalid value horse")
     monkeypatch.setattr(gate, "replace", lambda stage, document: stage)
     stage = SimpleNamespace(name="shop", document={"services": {}})
-    gate.RouteGate(swarm, "blue", None, warnings.append)._create_trials(stage, {}, "never")
-    assert warnings[0].endswith("which Docker refuses: invalid value ${PASSWORD}")
+    with pytest.raises(ClusterError, match="was not updated, because Docker refuses the trial") as refused:
+        gate.RouteGate(swarm, "blue", None, print)._create_trials(stage, {}, "never")
+    assert refused.value.seen == "invalid value ${PASSWORD}"
     assert Release(stage, [], refusal="invalid value horse").reason == "invalid value ${PASSWORD}"
 
 
@@ -143,9 +154,88 @@ def test_a_failed_release_waits_a_while_until_the_proxy_has_read_the_former_labe
 @pytest.mark.parametrize(("removed", "judged", "asked"), [(0, (), []), (1, (), ["shop_web"]), (1, ["shop_web"], [])])
 def test_the_other_routes_are_judged_after_labels_have_gone(monkeypatch, removed, judged, asked):
     swarm, gone = Swarm(entry("shop:1")), entry("auth:1")
-    gone["Spec"]["Name"], swarm.fleet.clusters["blue"].https = "auth_web", "on"
+    gone["Spec"]["Name"] = "auth_web"
     monkeypatch.setattr(gate, "Probes", swarm.probes)
     monkeypatch.setattr(gate.RouteGate, "_routed_services", lambda self: [("shop", "web")])
-    monkeypatch.setattr(Confirmation, "judge", lambda self, *given: dict.fromkeys(self._labels))
+    monkeypatch.setattr(Confirmation, "review", lambda self, *given: dict.fromkeys(self._labels))
     before = [swarm.current, gone][: 1 + removed]
     assert [*gate.RouteGate(swarm, "blue", None, print).review(before, judged)] == asked
+
+
+@pytest.fixture
+def swarm(monkeypatch):
+    """A swarm whose clock advances with each pause."""
+    pauses = []
+    swarm = Swarm(entry("shop:1"), Run(cancel=SimpleNamespace(wait=pauses.append), clock=lambda: sum(pauses)))
+    monkeypatch.setattr(gate, "Probes", swarm.probes)
+    monkeypatch.setattr(gate.RouteGate, "_routed_services", lambda self: [("shop", "web")])
+    monkeypatch.setattr(gate.RouteGate, "_names_of_other_stacks", lambda self, stack: {"auth"})
+    return swarm
+
+
+def faulty(kind, reason=""):
+    return RouteReport(faults=[RouteFault("shop_web", kind, "it is broken", reason)])
+
+
+@pytest.mark.parametrize(
+    ("answers", "said"),
+    [
+        ({}, "blue: no proxy answers, so nothing serves shop_web"),
+        ({"n1": "timeout"}, "blue: no proxy answers, so nothing serves shop_web"),
+        ({"n1": RouteReport(), "n2": faulty(REJECTED)}, "blue: on n2, it is broken"),
+        ({"n1": faulty(PARTLY_CLOSED)}, "blue: it is broken"),
+        ({"n1": faulty(REJECTED, 'middleware "auth@swarm" does not exist')}, "it is broken: middleware"),
+    ],
+)
+def test_a_fault_that_no_rollback_cures_fails_this_update_and_the_next_until_it_ends(swarm, monkeypatch, answers, said):
+    monkeypatch.setattr(confirming, "ask_proxies", lambda *given: answers)
+    before, warnings = [swarm.current], []
+    web = {"deploy": {"labels": swarm.current["Spec"]["Labels"]}}
+    stack = SimpleNamespace(name="shop", document={"services": {"web": web}})
+
+    def review(judged, **options):
+        problems = gate.RouteGate(swarm, "blue", None, warnings.append, **options).review(before, judged)
+        return "; ".join(problem.what for problem in problems.values())
+
+    assert gate.RouteGate(swarm, "blue", None, warnings.append).confirm(stack, ["shop_web"], before) == {}
+    assert review(["shop_web"]).startswith(said)
+    swarm.shared.cache_clear()
+    assert review([], after_failure=True).startswith(said)
+    answers = {"n1": RouteReport(), "n2": "its host is dead"}
+    assert (review([], after_failure=True), swarm.current) == ("", before[0])
+    assert "the proxy on n2 are unknown" in warnings[-1]
+
+
+@pytest.mark.parametrize(
+    ("seconds", "is_changing", "fails"), [(90, False, False), (600, True, False), (600, False, True)]
+)
+def test_a_proxy_gets_time_to_return_while_its_host_is_updated(swarm, monkeypatch, seconds, is_changing, fails):
+    def is_away():
+        return swarm.run.clock() < seconds
+
+    swarm.slots.changing = lambda hosts: ["n1"] * (is_changing and is_away())
+    monkeypatch.setattr(confirming, "ask_proxies", lambda *given: {} if is_away() else {"n1": RouteReport()})
+    assert bool(gate.RouteGate(swarm, "blue", None, print, after_failure=True).review([], [])) == fails
+
+
+def test_no_service_is_updated_while_no_proxy_can_try_it(swarm):
+    attachment = {"Network": {"Spec": {"Name": PROXY_NETWORK}}, "Addresses": ["10.0.1.5/24"]}
+    route_gate = gate.RouteGate(swarm, "blue", None, print)
+    route_gate._probes = SimpleNamespace(
+        serving_tasks=lambda name: [{"NetworksAttachments": [attachment]}], open_ports=lambda *given: None
+    )
+    deploy = {"labels": swarm.current["Spec"]["Labels"], "update_config": {"order": "start-first"}}
+    with pytest.raises(MetalError, match="a proxy can try shop_web"):
+        route_gate._candidate(swarm.current, {"deploy": deploy})
+
+
+@pytest.mark.parametrize(("opens_after", "is_proved"), [(250, True), (400, False)])
+def test_a_trial_has_the_start_period_of_its_health_check_and_is_no_pass_after_it(swarm, opens_after, is_proved):
+    trial = entry("shop:2")
+    trial["Spec"]["TaskTemplate"]["ContainerSpec"]["Healthcheck"] = {"StartPeriod": 300 * 10**9}
+    swarm.service_tasks = lambda ids: [{"Status": {"State": "starting"}}]
+    probes = swarm.probes(swarm)
+    probes.open_ports = lambda tasks, ports: ports if swarm.run.clock() > opens_after else set()
+    candidate = Candidate(swarm.current, {}, trial["Spec"]["Labels"], {80}, may_run_twice=True)
+    problem = Trial(swarm, "blue", probes, candidate, trial)._await_task()
+    assert problem is None if is_proved else isinstance(problem, Unproved)
