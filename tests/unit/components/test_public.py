@@ -110,6 +110,17 @@ def test_the_components_have_the_limits_and_safe_updates_without_a_setting(run) 
     assert run.fleet.clusters["blue"].safe_updates
 
 
+def test_the_components_close_their_ports_and_encrypt_a_public_cluster_without_a_setting(run) -> None:
+    def program() -> Any:
+        n1 = host(1, ssh={"address": "203.0.113.1"})
+        return metalswarm.StackEngine("blue", swarm=blue(n1), managers=[n1], **BINARY).consoles
+
+    run(program)
+    features = run.told["HostReady n1"].inputs["features"]
+    assert {"2376/tcp", "8501/tcp", "8000/tcp", "8443/tcp"} <= {*features["closed_ports"]["apis"]}
+    assert features["private_network"]["own"]["outer"] == "10.0.0.1"
+
+
 def test_the_components_register_the_resources_of_the_stack_file_and_have_outputs(run, tmp_path) -> None:
     def program() -> Any:
         hosts = [host(number, pool="core", generation=1, on_destroy="off") for number in (1, 2)]

@@ -46,7 +46,7 @@ class Acme:
             raise HttpsError(f"{settings.server} is not the directory of an ACME server") from error
 
     def revoke(self, certificate: Certificate) -> None:
-        """Its own key needs no account, and proves the compromise."""
+        """Sign with the certificate's own key, which needs no account and proves the compromise."""
         leaf = _encode(_openssl("x509", "-outform", "DER", stdin=certificate.chain.encode()))
         try:
             self._post(self._urls["revokeCert"], certificate.key, {"certificate": leaf, "reason": _KEY_COMPROMISE})
