@@ -9,9 +9,12 @@ from metalswarm.ssh.session import Ssh
 _SCRIPT = HostScript.load(__package__, "runtime.sh")
 
 
-def bypassing_runtime(ssh: Ssh) -> str:
-    """Return its name; empty if the engine calls the wrapper, or is stopped."""
-    return _SCRIPT.run(ssh, timeout=120).strip()
+def bypassing_runtime(ssh: Ssh, *, briefly: bool = False) -> str:
+    """Return its name; empty if the engine calls the wrapper, or is stopped.
+
+    :param briefly: also empty if the engine hangs, for which `status` has a finding of its own.
+    """
+    return _SCRIPT.run(ssh, *(("3", "0") if briefly else ("25", "1")), timeout=120).strip()
 
 
 def refuse_bypass(ssh: Ssh, spec: EngineSpec) -> None:

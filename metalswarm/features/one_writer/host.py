@@ -14,7 +14,7 @@ class Host(OnHost[bool, State]):
     def observe(self) -> State:
         if self.spec or self.change.expected:
             self._seen = read_state(self.ssh)
-        is_bypassed = self.spec and self._seen is State.INSTALLED and bypassing_runtime(self.ssh)
+        is_bypassed = self.spec and self._seen is State.INSTALLED and bypassing_runtime(self.ssh, briefly=True)
         return State.BYPASSED if is_bypassed else self._seen
 
     def prepare(self) -> None:

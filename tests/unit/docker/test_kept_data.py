@@ -46,7 +46,9 @@ def ctx(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
     host = Replay(tmp_path / "bin")
     host.program("mountpoint", '#!/bin/sh\n[ "$3" = / ]\n')
     host.program("systemd-escape", "#!/bin/sh\necho some.mount\n")
-    host.program("systemctl", "#!/bin/sh\necho LoadState=loaded\necho ActiveState=active\necho SubState=running\n")
+    host.program("docker", "#!/bin/sh\necho runc\n")
+    states = "echo LoadState=loaded; echo ActiveState=active; echo SubState=running"
+    host.program("systemctl", f'#!/bin/sh\n[ "$1" != --quiet ] || exit 0\n{states}\n')
     monkeypatch.setattr(Api, "root", tmp_path / "srv")
     monkeypatch.setattr(engine, "DockerApi", Api)
     for name in ("DATA_RECORD", "STARTED", "DAEMON_JSON"):
