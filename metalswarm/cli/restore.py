@@ -30,12 +30,16 @@ def restore(
     from metalswarm.commands.cluster_backup.backup import backup_folder
     from metalswarm.commands.cluster_backup.restore import Backup, newest_backups, plan_restore
     from metalswarm.commands.cluster_backup.restore import restore as carry_out
+    from metalswarm.commands.cluster_backup.scheduled import fetch_scheduled
     from metalswarm.machine.records import HostRecords
     from metalswarm.project.stack import project_folder
 
     with context_of(stack, cluster) as (ctx, id_):
         root, fleet = project_folder(), ctx.fleet
-        backups = [Backup.read(file)] if file else newest_backups(backup_folder(fleet, id_, root), fleet.owner, id_)
+        folder = backup_folder(fleet, id_, root)
+        if not file:
+            fetch_scheduled(ctx, id_, folder)
+        backups = [Backup.read(file)] if file else newest_backups(folder, fleet.owner, id_)
         for label in (one.label for one in backups):
             typer.echo(f"{label.kind} of {label.cluster}, taken on {label.host} at {label.taken}", err=True)
         plan = plan_restore(ctx, id_, backups)

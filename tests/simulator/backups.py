@@ -120,6 +120,8 @@ def run(ssh: Ssh, words: list[str]) -> Completed:
             pass  # a backup stages no copy here
         case "remove", _:
             host.files = {path: text for path, text in host.files.items() if not path.startswith((FOLDER, _LACKS))}
+        case ["state_error"]:
+            pass  # the swarm's state is in no file here
         case ["attempts"]:
             output = "".join(f"{volume} {EPOCH} \n" for volume in host.volumes)
         case "list", place:

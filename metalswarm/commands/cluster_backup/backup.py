@@ -42,6 +42,7 @@ from metalswarm.swarm.state import View
 from metalswarm.wait import Deadline, wait_until
 
 __all__ = [
+    "LARGEST",
     "BackupKind",
     "BackupResult",
     "Label",
@@ -51,6 +52,7 @@ __all__ = [
     "backup_folder",
     "check_snapshot",
     "copy_raft",
+    "join_swarm",
     "put_raft",
     "put_snapshot",
     "raft_age",
@@ -69,7 +71,7 @@ _MEMBERS = ("meta.json", "state.bin")
 # The whole store is copied through SSH.
 _SECONDS = 300.0
 # Raft keeps up to 10,000 changes and a snapshot, in files of 64 MB that cannot be compressed.
-_LARGEST = 2**31
+LARGEST = 2**31
 
 
 def take_snapshot(ctx: Context, cluster: str, *, deadline: Deadline) -> tuple[str, bytes]:
@@ -160,7 +162,7 @@ def copy_raft(ctx: Context, ssh: Ssh) -> bytes:
 
     :raises HostError: its engine does not run, or the copy took longer than eight seconds.
     """
-    return ssh.script(_COPY, swarm_folder(ssh, ctx.fleet.docker.data_root), timeout=_SECONDS, longest=_LARGEST).raw
+    return ssh.script(_COPY, swarm_folder(ssh, ctx.fleet.docker.data_root), timeout=_SECONDS, longest=LARGEST).raw
 
 
 def put_raft(ctx: Context, ssh: Ssh, content: bytes) -> None:
@@ -439,11 +441,16 @@ def _back_up_swarm(ctx: Context, cluster: str, folder: Path, api: DockerApi, vie
     write_through(api, leader.id, deadline=ctx.run.deadline(ctx.fleet.deadlines.swarm))
     label = _label(ctx, cluster, BackupKind.SWARM, host, view.swarm)
     key = api.unlock_key() if view.settings and view.settings.autolock else ""
-    return write_backup(ctx, folder, label, (_UNLOCK + f"{key}\n".encode() if key else b"") + copy_raft(ctx, ssh))
+    return write_backup(ctx, folder, label, join_swarm(key, copy_raft(ctx, ssh)))
 
 
 # With autolock, the key is in a line before the archive.
 _UNLOCK = b"unlock key: "
+
+
+def join_swarm(key: str, archive: bytes) -> bytes:
+    """Return the content of a swarm's backup. The key is empty without autolock."""
+    return (_UNLOCK + f"{key}\n".encode() if key else b"") + archive
 
 
 def split_swarm(content: bytes) -> tuple[str, bytes]:

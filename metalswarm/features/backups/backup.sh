@@ -91,7 +91,7 @@ do_remove() {
     rm -f /etc/systemd/system/{,*.wants/}$name{,-check,-keeper}.{service,timer}
     systemctl daemon-reload
     systemctl reset-failed "$name*"
-    rm -rf $RESTIC_CACHE_DIR $state/{check.*,id-*,replaced-*,lacks} "$here"
+    rm -rf $RESTIC_CACHE_DIR $state/{check.*,id-*,replaced-*,lacks,cluster} "$here"
 }
 
 # job NAME SECONDS COMMAND...: runs a command of this script as a unit, which replaces that of an interrupted run.
@@ -102,5 +102,5 @@ do_job() {
 }
 
 # A removal must also work after an installation that was interrupted.
-[ "$1" = remove ] || for part in settings {repository,retention,history,save,pins}.sh; do . "$here/$part"; done
+[ "$1" = remove ] || for part in settings {repository,retention,history,save,pins,state}.sh; do . "$here/$part"; done
 "do_$1" "${@:2}"

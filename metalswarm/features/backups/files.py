@@ -7,9 +7,11 @@ from collections.abc import Mapping
 from urllib.parse import quote, urlsplit
 
 from metalswarm.compose.services.volumes import NO_DATA
+from metalswarm.consul.spec import BINARY, HTTPS_PORT, TLS_FOLDER
 from metalswarm.features.backups.keys import keeper_certificate, keeper_login, keeper_password, repository_password
 from metalswarm.features.backups.login import Login
 from metalswarm.features.backups.scripts import REVISION, SCRIPTS, UNITS
+from metalswarm.features.backups.sealing import StateKeys
 from metalswarm.host.packages import PROXY
 from metalswarm.host.service import UNIT_FOLDER
 from metalswarm.settings.access import with_port
@@ -18,11 +20,23 @@ from metalswarm.ssh.session import File
 from metalswarm.volumes.backups.backup_paths import FOLDER
 from metalswarm.volumes.decisions.snapshots import owner_of
 
+_CONSUL = (BINARY, f"-http-addr=https://localhost:{HTTPS_PORT}", f"-ca-file={TLS_FOLDER}/ca.pem")
+
 
 def render_files(
-    stack: str, role: BackupRole, host: str, seed: bytes, login: Login, folder: str = FOLDER
+    stack: str,
+    role: BackupRole,
+    host: str,
+    seed: bytes,
+    login: Login,
+    folder: str = FOLDER,
+    keys: StateKeys | None = None,
 ) -> list[File]:
-    """:param stack: `project/stack`, for the tag of each snapshot."""
+    """Return the files of a host.
+
+    :param stack: `project/stack`, for the tag of each snapshot.
+    :param keys: only for a manager that backs up the cluster's state.
+    """
     wanted, password = role.settings, keeper_password(seed, role.cluster)
     pairs = {name: keeper_certificate(seed, role.cluster, role.addresses[name]) for name in wanted.keepers}
     ends = {name: with_port(role.addresses[name], wanted.port) for name in wanted.keepers}
@@ -51,6 +65,7 @@ def render_files(
         PROXY if wanted.url else "",  # keepers are reached directly
         *(f"{name}={shlex.quote(str(value))}" for name, value in values.items()),
         f"options=({shlex.join(options)})",
+        f"consul=({shlex.join(_CONSUL)})",
         f"skipped_paths=({shlex.join(_skipped_paths(wanted))})",
         _table("urls", urls or {wanted.server: _with_login(wanted.url, login)}),
         _table("dumps", {key.partition("/")[0]: command for key, command in wanted.dump.items()}),
@@ -63,12 +78,19 @@ def render_files(
         "htpasswd": keeper_login(seed, role.cluster),
         "ssh_key": login.ssh_key,
         "known_hosts": f"repository {wanted.host_key}\n" if wanted.host_key else "",
+        **_state_files(keys),
         "settings": "\n".join([*settings, ""]),
     }
     return [
         *(File(f"{folder}/{name}", text, 0o600) for name, text in texts.items()),
         *(File(f"{UNIT_FOLDER}/{name}", text, 0o644) for name, text in UNITS.items()),
     ]
+
+
+def _state_files(keys: StateKeys | None) -> dict[str, str]:
+    """They are empty on any other host, so that a demoted manager loses them."""
+    texts = (keys.secret, keys.pem, keys.token) if keys else ("", "", "")
+    return dict(zip(("state.secret", "state.pem", "state.token"), texts, strict=True))
 
 
 def _skipped_paths(wanted: VolumeBackups) -> list[str]:

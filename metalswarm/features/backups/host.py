@@ -63,7 +63,7 @@ class Host(OnHost[BackupRole, Sequence[Difference]]):
         if not (role := self.spec):
             return
         try:
-            install_programs(self.ssh, self.ctx.run.deadline(self.ctx.fleet.deadlines.packages), keeps=role.keeps)
+            install_programs(self.ssh, self.ctx.run.deadline(self.ctx.fleet.deadlines.packages), role)
         except HostError as error:
             if error.fault is HostFault.NOT_READY:
                 off = consent_to_end(self.ctx.fleet.clusters[role.cluster])
@@ -225,9 +225,9 @@ def _url_beside(url: str, name: str) -> str:
 _OLDEST = {"restic": (0, 14), "rclone": (1, 54)}
 
 
-def install_programs(ssh: Ssh, deadline: Deadline, *, keeps: bool) -> None:
+def install_programs(ssh: Ssh, deadline: Deadline, role: BackupRole) -> None:
     """Install the missing programs, and refuse those that are too old."""
-    names = ("restic", "rsync", "tar", *(["rclone"] if keeps else []))
+    names = ("restic", "rsync", "tar", *(["rclone"] if role.keeps else []), *(["openssl"] if role.state else []))
     missing = ssh.script('for name; do command -v "$name" >/dev/null || echo "$name"; done', *names).stdout.split()
     # Each installation refreshes the package lists, so it takes the next package along.
     for name, following in pairwise([*missing, ""]):

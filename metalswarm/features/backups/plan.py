@@ -34,6 +34,8 @@ class Backups(Feature[BackupRole, Sequence[Difference]]):
         if new.member:
             pause = f"containers pause for up to {wanted.max_pause:g} s"
             parts.append(f"volumes are backed up to {', '.join(wanted.to)} ({wanted.schedule}; {pause})")
+        if new.state:
+            parts.append("so is the state of Swarm and Consul, encrypted")
         parts += _describe_repositories(old, new)
         if new.maintains and wanted.prune:
             parts.append(f"backups are deleted after {wanted.keep} days")

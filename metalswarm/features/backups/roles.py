@@ -9,7 +9,7 @@ from metalswarm.features.firewall.spec import FirewallSpec
 from metalswarm.settings.access import is_loopback
 from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.problems import Problems
-from metalswarm.settings.sections.volume_backups import BackupRole, VolumeBackups
+from metalswarm.settings.sections.volume_backups import BackupRole, StateRole, VolumeBackups
 from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec, PowerState, Purpose
 
 _TAKEN = (22, 2376, 2377, 7946, 8300, 8301, 8501)
@@ -36,6 +36,10 @@ def assign_roles(fleet: Fleet, problems: Problems) -> Fleet:
         for name in {*cluster.hosts, *wanted.keepers}:
             member = hosts[name].cluster == cluster.id
             role = BackupRole(cluster.id, wanted, addresses, fleet.seed_number, member, name in maintainers)
+            if cluster.backup.automatic and name in cluster.managers:
+                role = replace(
+                    role, state=StateRole(cluster.identity.acl, cluster.identity.join, cluster.identity.swarm)
+                )
             hosts[name] = replace(hosts[name], features={**hosts[name].features, "backups": encode(role)})
     return replace(fleet, hosts=hosts)
 

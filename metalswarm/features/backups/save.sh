@@ -110,6 +110,7 @@ do_due() {
     begin
     local volumes=(*/.backup)
     back_up due "${volumes[@]%/*}"
+    back_up_state
 }
 
 do_now() {

@@ -5,7 +5,7 @@ from __future__ import annotations
 from metalswarm.host.script import HostScript, revision_of
 from metalswarm.volumes.backups.backup_paths import SCRIPT
 
-_NAMES = ("backup.sh", "save.sh", "pins.sh", "repository.sh", "retention.sh", "history.sh")
+_NAMES = ("backup.sh", "save.sh", "pins.sh", "repository.sh", "retention.sh", "history.sh", "state.sh")
 SCRIPTS = {name: HostScript.load(__package__, name).text for name in _NAMES}
 _TIMER = "[Timer]\nOnCalendar={}\nAccuracySec=5s\n\n[Install]\nWantedBy=timers.target\n"
 # A failed unit would make the system degraded, so `-` ignores errors. `metalswarm status` shows them.

@@ -12,6 +12,7 @@ from metalswarm.errors import MetalError
 from metalswarm.features.backups.files import render_files
 from metalswarm.features.backups.keys import repository_password
 from metalswarm.features.backups.login import read_login
+from metalswarm.features.backups.sealing import StateKeys
 from metalswarm.host.script import HostScript
 from metalswarm.settings.sections.volume_backups import BackupRole
 from metalswarm.ssh.session import File, Ssh
@@ -22,7 +23,8 @@ from metalswarm.wait import LOOK_SECONDS
 
 def files_of(ctx: Context, role: BackupRole, host: str, folder: str = FOLDER) -> list[File]:
     login = read_login(ctx.credentials, role.settings.credentials)
-    return render_files(ctx.fleet.owner, role, host, ctx.credentials.seed(role.seed_number), login, folder)
+    keys = StateKeys.derive(ctx.credentials.seeds(), role.cluster, role.state) if role.state else None
+    return render_files(ctx.fleet.owner, role, host, ctx.credentials.seed(role.seed_number), login, folder, keys)
 
 
 def seeds_of(ctx: Context, role: BackupRole) -> list[bytes]:
@@ -42,6 +44,7 @@ def staged(ctx: Context, ssh: Ssh, role: BackupRole, purpose: str, **texts: str)
     :param texts: more files beside it, by name.
     """
     folder = f"/run/metalswarm-backup-{purpose}"
+    role = replace(role, state=None)  # it may be the role of a manager, and this host a worker
     files = [file for file in files_of(ctx, role, ssh.access.host, folder) if file.path.startswith(folder)]
     files += [File(f"{folder}/{name}", text, 0o600) for name, text in texts.items()]
     try:

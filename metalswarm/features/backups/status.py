@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
 from functools import partial
 from time import time
@@ -12,11 +13,13 @@ from typing import Any
 from metalswarm.advice import Problem, on_host
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError, HostFault
+from metalswarm.features.backups.plan import FEATURE
 from metalswarm.features.status import ClusterView, FeatureStatus
+from metalswarm.host.connection import connect_quietly
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.spec import ClusterSpec
 from metalswarm.swarm.managers import ReachableManagers
-from metalswarm.volumes.backups.repositories import Attempt, read_attempts, read_catalog
+from metalswarm.volumes.backups.repositories import BACKUP, Attempt, read_attempts, read_catalog
 from metalswarm.volumes.backups.repository_faults import cure_at_url
 from metalswarm.volumes.decisions.coverage import Gap, needs_backup
 from metalswarm.volumes.decisions.snapshots import Catalog, Snapshot
@@ -127,7 +130,23 @@ def observe(ctx: Context, view: ClusterView) -> ClusterBackups | None:
         if cure := _cure(cluster, catalog) or cures.get(one.home):
             found[one.name] = replace(found[one.name], next_step=cure)
     others = catalog.other_writers([volume.copy for volume in volumes], time()) if wanted.url else {}
-    return ClusterBackups(cluster.name, found, tuple(_faults(ctx, cluster, catalog)), _gaps(ctx, cluster), others)
+    faults = (*_faults(ctx, cluster, catalog), *_state_faults(ctx, cluster))
+    return ClusterBackups(cluster.name, found, faults, _gaps(ctx, cluster), others)
+
+
+def _state_faults(ctx: Context, cluster: ClusterSpec) -> Iterator[Problem]:
+    """Ask each manager, because only the leader takes these backups."""
+
+    def ask(host: str) -> str:
+        with suppress(HostError):  # the row of the host has the fault
+            return BACKUP.run(connect_quietly(ctx, host), "state_error").strip()
+        return ""
+
+    hosts = [host for host in cluster.managers if (role := FEATURE.spec(ctx.fleet, host)) and role.state]
+    for host, error in in_parallel(ask, [host for host in hosts if not off_limits(ctx, host)]).items():
+        if error:
+            step = f"correct that on {host}; its timer tries again within 5 minutes"
+            yield Problem(f"the state of {cluster.name} gets no backup: {error}", step)
 
 
 def _gaps(ctx: Context, cluster: ClusterSpec) -> list[Gap] | None:

@@ -179,6 +179,7 @@ class Tick:
     def _backup_faults(self) -> Faults:
         host, root = self._settings.host, self._memory.docker_root
         files = {f"the daily check of the backup repository on {host}": Path(BACKUP_STATE, "check.error")}
+        files[f"the backup of the cluster's state on {host} failed:"] = Path(BACKUP_STATE, "cluster/.backup/error")
         for file in Path(root).glob("volumes/*/.backup/error") if root else ():
             files[f"the backup of volume {file.parents[1].name} on {host} failed:"] = file
         return {subject: backup_fault(subject, error) for subject, file in files.items() if (error := _read(file))}

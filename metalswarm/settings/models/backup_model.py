@@ -99,9 +99,10 @@ def _offer_none(schema: dict[str, Any]) -> None:
 class BackupModel(Model):
     """Backups of the cluster's state and of its volumes.
 
-    :ivar automatic: back up the cluster's state before a change that removes or reinstalls a manager or Consul server.
-    :ivar folder: folder for these files; default: `backups/<project>.<stack>` in the data folder.
-    :ivar keep: number of these backups to keep.
+    :ivar automatic: back up the cluster's state: with the volumes, and into `folder` before a change that removes or
+        reinstalls a manager or Consul server.
+    :ivar folder: folder for the files of the cluster's state; default: `backups/<project>.<stack>` in the data folder.
+    :ivar keep: number of backups to keep in that folder.
     :ivar volumes: scheduled backups of the bound volumes, or `none`; default: hourly, if the cluster has Docker stacks.
     """
 

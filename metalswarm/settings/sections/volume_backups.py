@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from urllib.parse import urlsplit
 
-__all__ = ["PERIODS", "BackupRole", "VolumeBackups"]
+__all__ = ["PERIODS", "BackupRole", "StateRole", "VolumeBackups"]
 
 PERIODS = {"hourly": "1h", "daily": "24h", "weekly": "168h"}
 
@@ -63,6 +63,15 @@ class VolumeBackups:
 
 
 @dataclass(frozen=True)
+class StateRole:
+    """The rotation numbers from which a manager's keys for backups of the cluster's state follow."""
+
+    acl: int
+    join: int
+    swarm: int
+
+
+@dataclass(frozen=True)
 class BackupRole:
     """The part of one host in the backups of a cluster.
 
@@ -70,6 +79,7 @@ class BackupRole:
     :ivar addresses: of the keepers.
     :ivar member: it backs up its volumes.
     :ivar maintains: it checks and prunes its own repository, or the one at the URL.
+    :ivar state: it backs up the cluster's state while it leads the swarm; None for any host but a manager.
     """
 
     cluster: str
@@ -78,6 +88,7 @@ class BackupRole:
     seed_number: int = 1
     member: bool = True
     maintains: bool = False
+    state: StateRole | None = None
 
     @property
     def keeps(self) -> bool:

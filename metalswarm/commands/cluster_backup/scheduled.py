@@ -1,0 +1,94 @@
+"""The backups of a cluster's state that its leading manager has put into the repositories of the volume backups."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterable, Iterator
+from datetime import UTC, datetime
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+from metalswarm.commands.cluster_backup.backup import LARGEST, BackupKind, Label, join_swarm, write_backup
+from metalswarm.context import Context
+from metalswarm.errors import HostError
+from metalswarm.features.backups.plan import FEATURE
+from metalswarm.features.backups.sealing import ClusterState, StateKeys
+from metalswarm.host.connection import connect_quietly
+from metalswarm.swarm.managers import ReachableManagers
+from metalswarm.volumes.backups.backup_paths import SCRIPT
+from metalswarm.volumes.backups.repositories import BACKUP, list_repositories
+from metalswarm.volumes.decisions.snapshots import owner_of
+
+__all__ = ["Offer", "choose_state", "fetch_scheduled", "read_offers"]
+
+_SECONDS = 330
+
+
+class Offer(NamedTuple):
+    """A snapshot that claims to have the state of a swarm. Any member may have written it."""
+
+    taken: int
+    swarm: str
+    place: str
+    id: str
+
+
+def read_offers(place: str, listing: str, owner: str) -> Iterator[Offer]:
+    for entry in json.loads(listing) or ():
+        kind, _, swarm = entry.get("hostname", "").partition(".")
+        if kind == "cluster-state" and f"metalswarm={owner}" in (entry.get("tags") or ()):
+            yield Offer(int(datetime.fromisoformat(entry["time"]).timestamp()), swarm, place, entry["id"])
+
+
+def choose_state(
+    offers: Iterable[Offer], owner: str, download: Callable[[Offer], ClusterState | None]
+) -> ClusterState | None:
+    """Return the newest backup that a manager has signed. Its signed time counts, so an old one cannot pass as new."""
+    for offer in sorted(offers, reverse=True):
+        state = download(offer)
+        if state and (state.owner, state.swarm, state.taken) == (owner, offer.swarm, offer.taken):
+            return state
+    return None
+
+
+def fetch_scheduled(ctx: Context, cluster: str, folder: Path) -> None:
+    """Write the newest scheduled backup into the folder, as `metalswarm backup` does.
+
+    Those of the running swarm are left out: it may be the empty one that was created for the restore.
+    """
+    spec, owner = ctx.fleet.clusters[cluster], owner_of(ctx.fleet.owner, cluster)
+    if not ((role := FEATURE.spec(ctx.fleet, spec.managers[0])) and role.state):
+        return
+    wanted, keys = role.settings, StateKeys.derive(ctx.credentials.seeds(), cluster, role.state)
+    askers = {wanted.server: spec.hosts} if wanted.url else {keeper: (keeper,) for keeper in wanted.keepers}
+    catalog = list_repositories(ctx, cluster, askers, partial(connect_quietly, ctx))
+    for gap in catalog.gaps:
+        ctx.run.progress(gap)
+    with ReachableManagers(ctx, cluster).open(None) as found:
+        running = found[1].swarm if found else ""
+    offers = [
+        offer
+        for place, host in catalog.asked.items()
+        for offer in read_offers(place, BACKUP.run(connect_quietly(ctx, host), "list", place).splitlines()[0], owner)
+        if offer.swarm != running
+    ]
+    if state := choose_state(offers, owner, lambda offer: _download(ctx, catalog.asked[offer.place], offer, keys)):
+        taken = f"{datetime.fromtimestamp(state.taken, UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
+        label = partial(Label, ctx.fleet.owner, cluster, host=state.host, taken=taken)
+        write_backup(ctx, folder, label(BackupKind.CONSUL), state.consul)
+        write_backup(ctx, folder, label(BackupKind.SWARM, swarm=state.swarm), join_swarm(state.unlock_key, state.raft))
+
+
+def _download(ctx: Context, host: str, offer: Offer, keys: StateKeys) -> ClusterState | None:
+    def read(name: str) -> bytes:
+        words = (SCRIPT, "state_file", offer.place, offer.id, name)
+        return connect_quietly(ctx, host).script('exec bash "$@"', *words, timeout=_SECONDS, longest=LARGEST).raw
+
+    try:
+        state, why = keys.open(read("content"), read("signature")), "no manager has signed it with the present keys"
+    except HostError as error:
+        state, why = None, error.brief
+    if state is None:
+        ctx.run.progress(f"{offer.place}: the backup {offer.id[:8]} of the cluster's state is not used: {why}")
+    return state
