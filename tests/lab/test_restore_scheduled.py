@@ -42,7 +42,7 @@ def test_the_cluster_returns_from_its_hourly_backup_which_the_worker_cannot_read
         assert len(stack.ssh("n1", f"ls {NOTES}/saved-*", check=False).split()) == 2, log
         assert stack.ssh("n1", ENGINE) == engine
         says(stack, "status")
-        assert stack.ssh("n2", "cat /etc/metalswarm-backup/state.*") == ""
+        assert stack.ssh("n2", "cat /etc/metalswarm-backup/state.{secret,pem,token}") == ""
         stack.ssh("n2", f"bash -ec '{FORGE}'")
 
         with db.keeping_rows():

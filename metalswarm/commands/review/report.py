@@ -125,9 +125,11 @@ def _own(settings: Settings, host: Settings) -> dict[str, Any]:
     own["ssh"] = {key: value for key, value in host["access"].items() if key not in ("host", "address", "outer")}
     own["ssh"]["address"] = own["ssh"].pop("ssh_address", None)
     own["bmc"] = {key: value for key, value in (host["bmc"] or {}).items() if key != "host"}
+    # A host's part in the backups is derived from settings of the cluster, which have their own lines.
+    own["features"] = {name: feature for name, feature in host["features"].items() if name != "backups"}
     if closed := host["features"].get("closed_ports"):  # every member has it, and most of it is derived
         written = {key: closed[key] for key in ("containers", "admins", "members") if key in closed}
-        own["features"] = {**host["features"], "closed_ports": written if closed["enabled"] else {"enabled": False}}
+        own["features"]["closed_ports"] = written if closed["enabled"] else {"enabled": False}
     return own
 
 

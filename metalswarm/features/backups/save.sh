@@ -443,14 +443,16 @@ is_pending() {
     return 1
 }
 
+stopped_timer() { systemctl -q is-active $name.timer || echo "$name.timer is stopped; \`pulumi up --refresh\` starts it"; }
+
 # Prints a line for each volume: its name, since when it needs these backups, and the error of the last attempt.
 # The time is 0 if no backup is pending, so that one which a repository has lost is overdue at once.
 do_attempts() {
     has_engine || return 0
     enter
-    local stopped='' wait
+    local stopped wait
     wait=$(cat "$waiting" 2>/dev/null || :)
-    systemctl -q is-active $name.timer || stopped="$name.timer is stopped; \`pulumi up --refresh\` starts it"
+    stopped=$(stopped_timer)
     for marker in */_data.marker; do
         volume=${marker%/*} since=0
         ! is_pending "$volume" || since=$(for file in "$marker" "$here/settings" "$volume/directories"; do

@@ -82,7 +82,11 @@ copy_at_rest() {
     fail "$1 has changed during each of 30 copies"
 }
 
-do_state_error() { cat "$state/cluster/.backup/error" 2>/dev/null || :; }
+do_state_error() {
+    local stopped
+    stopped=$(stopped_timer)
+    echo "${stopped:-$(cat "$state/cluster/.backup/error" 2>/dev/null || :)}"
+}
 
 # state_file PLACE SNAPSHOT NAME
 do_state_file() { limit=300 at "$1" dump --quiet --no-lock "$2" "/sealed/$3"; }

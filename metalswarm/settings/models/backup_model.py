@@ -103,7 +103,7 @@ class BackupModel(Model):
         reinstalls a manager or Consul server.
     :ivar folder: folder for the files of the cluster's state; default: `backups/<project>.<stack>` in the data folder.
     :ivar keep: number of backups to keep in that folder.
-    :ivar volumes: scheduled backups of the bound volumes, or `none`; default: hourly, if the cluster has Docker stacks.
+    :ivar volumes: scheduled backups of the bound volumes and the cluster's state, or `none`; default: hourly.
     """
 
     automatic: bool = True
@@ -115,9 +115,9 @@ class BackupModel(Model):
 
 
 def resolve_backup(model: BackupModel, cluster: ClusterSpec, hosts: Mapping[str, HostSpec]) -> BackupSpec:
-    """Only Docker stacks bind volumes, so a cluster without any gets no backups unless it asks for them."""
+    """Only Docker stacks bind volumes, so a cluster without any has nothing to back up but its state."""
     volumes, has_data = None, cluster.stacks or cluster.workloads or cluster.manager.portainer  # the proxy has none
-    if (wanted := model.volumes) and (has_data or "volumes" in model.model_fields_set):
+    if (wanted := model.volumes) and (model.automatic or has_data or "volumes" in model.model_fields_set):
         values = {name: value for name, value in wanted if value is not None}
         values["to"] = wanted.to or choose_keepers(cluster, hosts)
         volumes = VolumeBackups(**values, chosen=not wanted.to, scales_reserve=wanted.reserve is None)

@@ -26,6 +26,7 @@ from tests.unit.small_fleet import OWNER, document
 _BASE = {
     "boot": {"host": "here", "interface": "eth0", "subnet": "10.0.0.0/24", "gateway": "10.0.0.254"},
     "pools": {"core": {"system": "debian-13"}, "spare": {"system": "debian-13"}},
+    "clusters": {"blue": {"backup": {"volumes": "none"}}},  # a test turns on the feature that it is about
 }
 _FACTS = {
     f"n{at}": {

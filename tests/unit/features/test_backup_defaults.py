@@ -61,9 +61,11 @@ def test_only_none_turns_them_off(tmp_path):
         backups_of(tmp_path, backup={"volumes": False})
 
 
-def test_a_cluster_without_docker_stacks_installs_nothing_unless_it_asks(tmp_path):
-    assert not any("backups" in one.features for one in fleet_of(tmp_path, stacks={}).hosts.values())
-    assert backups_of(tmp_path, stacks={}, backup={"volumes": {}}).keepers == ("n1", "n2")
+def test_a_cluster_without_docker_stacks_has_backups_for_its_state(tmp_path):
+    assert FEATURE.spec(fleet_of(tmp_path, stacks={}), "n1").state
+    assert backups_of(tmp_path, stacks={}).keepers == ("n1", "n2")
+    assert backups_of(tmp_path, stacks={}, backup={"automatic": False}) is None
+    assert backups_of(tmp_path, stacks={}, backup={"automatic": False, "volumes": {}}).keepers == ("n1", "n2")
 
 
 def test_a_state_without_a_schedule_means_daily_so_the_upgrade_is_a_change(tmp_path):

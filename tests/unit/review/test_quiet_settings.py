@@ -65,9 +65,9 @@ def test_a_system_that_a_newer_release_offers_is_no_edit(tmp_path: Path) -> None
 
 def test_a_size_has_a_unit(tmp_path: Path) -> None:
     wanted = document()
-    wanted["clusters"]["blue"]["backup"] = {"volumes": {"to": ["n1", "n2"]}}
+    wanted["clusters"]["blue"]["backup"] = {"volumes": {"reserve": "5GiB"}}
     lines = describe_quiet_settings(small_fleet(tmp_path), small_fleet(tmp_path, wanted), alone=False)
-    assert "setting clusters.blue.backup.volumes.reserve: none to 2 GiB" in lines
+    assert "setting clusters.blue.backup.volumes.reserve: 2 GiB to 5 GiB" in lines
 
 
 def test_a_host_that_only_the_inventory_gains_or_loses_takes_one_line(tmp_path) -> None:

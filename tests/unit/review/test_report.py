@@ -43,7 +43,7 @@ a new seed:
     n2: *rotated
 values for Compose files:
   edit:
-    clusters: {blue: {backup: {volumes: none}, stacks: {shop: {files: shop.yml, environment: {PASSWORD: hunter2}}}}}
+    clusters: {blue: {stacks: {shop: {files: shop.yml, environment: {PASSWORD: hunter2}}}}}
   changed: {}
 another purpose:
   edit: {pools: {core: {hosts: [n1, n2, n3]}, engines: null}, docker: {daemon: {mtu: 1450}}}
