@@ -68,7 +68,7 @@ class DockerStacksProvider(HostResource):
         from metalswarm.deployment.deploy import deploy_stacks
         from metalswarm.deployment.image_volumes import image_notes
         from metalswarm.features.https.gate import RouteGate
-        from metalswarm.features.https.release import await_managers, provide_certificates, refuse_relayed_ranges
+        from metalswarm.features.https.release import prepare_managers, provide_certificates, refuse_relayed_ranges
         from metalswarm.portainer.registration import register
         from metalswarm.portainer.update import prepare_update
         from metalswarm.swarm.membership.gates import wait_formed
@@ -121,7 +121,7 @@ class DockerStacksProvider(HostResource):
                 stop=note_failure,
                 blame=note_versions,
                 warn=process.warn,
-                before={PORTAINER: prepare_update, HTTPS: await_managers},
+                before={PORTAINER: prepare_update, HTTPS: prepare_managers},
                 after={PORTAINER: register, HTTPS: partial(provide_certificates, warn=process.warn)},
                 gate=partial(gate, after_failure=last.tried is not None),
             )

@@ -106,7 +106,8 @@ def test_the_upgrade_takes_the_secret_out_of_the_image_and_keeps_data_and_certif
     time = stack.ssh(WORKER, f"date -u +%FT%TZ; echo after >{DATA}/release")
     before, orders, page = own_tasks(stack), pebble.orders, visit(stack.address(MANAGER), ORDERED, pebble.root)
     assert sorted(before.values()) == ["complete", "running", "running", "running"]
-    assert (orders, page.text) == (1, "1")
+    assert orders in (1, 2), "the timer of that release can also order for the domain with an own certificate"
+    assert page.text == "1"
 
     use_checkout(stack)
     stack.compares = True

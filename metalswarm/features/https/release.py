@@ -46,11 +46,22 @@ def refuse_relayed_ranges(ctx: Context, cluster: str, root: Path) -> None:
         )
 
 
-def await_managers(ctx: Context, cluster: str) -> None:
-    """Wait until the managers have the current settings, which Pulumi applies at the same time as the release."""
-    spec, deadlines = ctx.fleet.clusters[cluster], ctx.fleet.deadlines
+def prepare_managers(ctx: Context, cluster: str) -> None:
+    """Deliver the user's certificates before any service names their domains, for which a timer would order others."""
+    spec = ctx.fleet.clusters[cluster]
     if spec.https is None:
         return
+    _await_managers(ctx, spec)
+    problems = Problems()
+    keys = {own.key: ctx.credentials.secret(own.key) for own in spec.https.certificates}
+    own = encode_pairs(read_own_certificates(spec, ctx.folder, keys, problems))
+    problems.raise_if_any()
+    _on_a_manager(ctx, spec, "has stored your own HTTPS certificates", "own", stdin=own)
+
+
+def _await_managers(ctx: Context, spec: ClusterSpec) -> None:
+    """Wait until the managers have the current settings, which Pulumi applies at the same time as the release."""
+    deadlines = ctx.fleet.deadlines
 
     def are_ready() -> bool | Pending:
         obstacles = in_parallel(partial(_obstacle, ctx), usable_managers(ctx, spec))
@@ -83,15 +94,12 @@ def _obstacle(ctx: Context, host: str) -> str:
 
 
 def provide_certificates(ctx: Context, cluster: str, *, warn: Callable[[str], None]) -> None:
-    """Deliver the user's certificates, and order the others. A failed order or revocation is retried."""
+    """Order the certificates that are missing or due. A failed order or revocation is retried."""
     spec = ctx.fleet.clusters[cluster]
     if spec.https is None:
         return
-    problems = Problems()
-    keys = {own.key: ctx.credentials.secret(own.key) for own in spec.https.certificates}
-    own = encode_pairs(read_own_certificates(spec, ctx.folder, keys, problems))
-    problems.raise_if_any()
-    _order(ctx, spec, own)
+    ctx.run.progress(f"{spec.name}: ordering the HTTPS certificates that are missing or due")
+    _on_a_manager(ctx, spec, "has ordered the HTTPS certificates", "renew")
     status = _await_proxies(ctx, spec)
     for line in status.lines():
         ctx.run.progress(line)
@@ -108,23 +116,21 @@ def encode_pairs(pairs: Iterable[KeyPair]) -> str:
     return json.dumps([*map(asdict, certificates)])
 
 
-def _order(ctx: Context, cluster: ClusterSpec, own: str) -> None:
+def _on_a_manager(ctx: Context, cluster: ClusterSpec, result: str, verb: str, stdin: str = "") -> None:
     """Use the first manager that works. This update may be restarting the others."""
 
     def attempt() -> bool | Pending:
         failures = []
         for host in usable_managers(ctx, cluster):
             try:
-                COMMAND.run(connect(ctx, host), "own", stdin=own)
-                COMMAND.run(connect(ctx, host), "renew", timeout=ctx.fleet.deadlines.job)
+                COMMAND.run(connect(ctx, host), verb, stdin=stdin, timeout=ctx.fleet.deadlines.job)
                 return True
             except HostError as error:
                 failures.append(f"{host}: {error.brief}")
         return Pending("; ".join(failures))
 
-    ctx.run.progress(f"{cluster.name}: ordering the HTTPS certificates that are missing or due")
     deadline, next_step = ctx.run.deadline(ctx.fleet.deadlines.swarm), read_log(cluster.managers[0])
-    wait_until("a manager has ordered the HTTPS certificates", attempt, deadline=deadline, next_step=next_step)
+    wait_until(f"a manager {result}", attempt, deadline=deadline, next_step=next_step)
 
 
 def _await_proxies(ctx: Context, cluster: ClusterSpec) -> HttpsStatus:

@@ -141,7 +141,17 @@ def test_a_release_does_not_wait_for_a_manager_that_has_refused(tmp_path):
     ctx = SimpleNamespace(fleet=fleet_with(tmp_path, https=BY_DNS), run=Run(), fencing=fencing)
     ctx.shared = lambda kind: refused
     with pytest.raises(MetalError, match="the release has stopped, because the installed lego does not have"):
-        release.await_managers(ctx, "blue")
+        release.prepare_managers(ctx, "blue")
+
+
+def test_own_certificates_arrive_before_the_release(tmp_path, monkeypatch):
+    verbs = []
+    monkeypatch.setattr(release, "_obstacle", lambda ctx, host: "")
+    monkeypatch.setattr(release, "connect", lambda ctx, host: None)
+    monkeypatch.setattr(release, "COMMAND", SimpleNamespace(run=lambda ssh, verb, **_: verbs.append(verb)))
+    fleet, fencing = fleet_with(tmp_path, https=HTTPS), SimpleNamespace(known=lambda host: None)
+    release.prepare_managers(SimpleNamespace(fleet=fleet, run=Run(), fencing=fencing, folder=tmp_path), "blue")
+    assert verbs == ["own"]
 
 
 def test_release_0_5_keeps_its_inputs_its_account_and_its_certificates(tmp_path):
