@@ -178,7 +178,8 @@ def test_services_get_what_compose_would_give_them(stack: LabStack) -> None:
     assert "shop_db.pinned" in " ".join(services["shop_db"]["TaskTemplate"]["Placement"]["Constraints"])
     assert "node.platform.arch" in " ".join(services["shop_db"]["TaskTemplate"]["Placement"]["Constraints"])
     assert services["shop_db"]["TaskTemplate"]["Resources"]["Reservations"]["MemoryBytes"] == 8 * 2**20
-    assert limits["Ulimits"] == [{"Name": "core", "Soft": 0, "Hard": 0}]
+    ulimits = {one["Name"]: (one["Soft"], one["Hard"]) for one in limits["Ulimits"]}
+    assert (ulimits.keys(), ulimits["core"]) == ({"core", "nofile"}, (0, 0)), "the engine adds its limit of open files"
 
     workers = tasks(stack, "worker", "running")
     assert len(workers) == 2

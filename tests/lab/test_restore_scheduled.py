@@ -1,8 +1,7 @@
 """The only manager is lost, and nobody has taken a backup. The worker n2 has the database, and keeps the backups."""
 
-from __future__ import annotations
-
 import copy
+import shutil
 from pathlib import Path
 
 import pytest
@@ -12,6 +11,7 @@ from tests.lab.database import DB, Database
 from tests.lab.labs import small_lab
 from tests.lab.test_restore import check_serves, configs, discard_state, lose, restore
 from tests.lab.two_pools import two_pools
+from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
 COVERS = ("metalswarm/features/backups", "metalswarm/commands/cluster_backup")
@@ -47,15 +47,21 @@ def test_the_cluster_returns_from_its_hourly_backup_which_the_worker_cannot_read
 
         with db.keeping_rows():
             lose(stack, ["n1"])
+            shutil.rmtree(lab.spec.machine("n1").machine_directory / "disk")
             said = restore(stack, ok=False)
             assert ("no manager has signed it" in said, "can be restored only on n1" in said) == (True, True), said
             discard_state(stack)
             wanted = copy.deepcopy(stack.fleet)
             del cluster["stacks"], stack.fleet["pools"]["n2"]
             stack.up().expect()
+            stack.ssh("n1", "systemctl start metalswarm-backup.service")
+            assert stack.ssh("n1", f"ls {REPOSITORY}/snapshots") == "", "the empty swarm gets no backup"
+            shutil.rmtree(stack.project.folder / ".metalswarm/backups")  # the worker is asked although it is in no pool
             restore(stack, ok=True)
             stack.fleet = wanted
             stack.up("--refresh").expect()
         assert configs(stack) == ["page"]
         check_serves(db)
-        assert stack.ssh("n1", f"ls {REPOSITORY}/snapshots"), "the new manager keeps backups again"
+        wait_for(
+            "the new manager keeps backups", lambda: bool(stack.ssh("n1", f"ls {REPOSITORY}/snapshots")), seconds=120
+        )

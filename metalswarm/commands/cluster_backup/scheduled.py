@@ -1,7 +1,5 @@
 """The backups of a cluster's state that its leading manager has put into the repositories of the volume backups."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable, Iterator
 from datetime import UTC, datetime
@@ -12,15 +10,16 @@ from typing import NamedTuple
 from metalswarm.commands.cluster_backup.backup import LARGEST, BackupKind, Label, join_swarm, write_backup
 from metalswarm.context import Context
 from metalswarm.errors import HostError
+from metalswarm.features.backups.history import History
+from metalswarm.features.backups.peers import known_hosts
 from metalswarm.features.backups.plan import FEATURE
 from metalswarm.features.backups.sealing import ClusterState, StateKeys
 from metalswarm.host.connection import connect_quietly
+from metalswarm.parallel import in_parallel
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.volumes.backups.backup_paths import SCRIPT
 from metalswarm.volumes.backups.repositories import BACKUP, list_repositories
 from metalswarm.volumes.decisions.snapshots import owner_of
-
-__all__ = ["Offer", "choose_state", "fetch_scheduled", "read_offers"]
 
 _SECONDS = 330
 
@@ -55,13 +54,14 @@ def choose_state(
 def fetch_scheduled(ctx: Context, cluster: str, folder: Path) -> None:
     """Write the newest scheduled backup into the folder, as `metalswarm backup` does.
 
-    Those of the running swarm are left out: it may be the empty one that was created for the restore.
+    Those of the running swarm are left out, because a restore replaces that swarm.
     """
     spec, owner = ctx.fleet.clusters[cluster], owner_of(ctx.fleet.owner, cluster)
     if not ((role := FEATURE.spec(ctx.fleet, spec.managers[0])) and role.state):
         return
     wanted, keys = role.settings, StateKeys.derive(ctx.credentials.seeds(), cluster, role.state)
-    askers = {wanted.server: spec.hosts} if wanted.url else {keeper: (keeper,) for keeper in wanted.keepers}
+    keepers = (*wanted.keepers, *_keepers_in_no_pool(History(ctx, spec, role)))
+    askers = {wanted.server: spec.hosts} if wanted.url else {keeper: (keeper,) for keeper in keepers}
     catalog = list_repositories(ctx, cluster, askers, partial(connect_quietly, ctx))
     for gap in catalog.gaps:
         ctx.run.progress(gap)
@@ -78,6 +78,13 @@ def fetch_scheduled(ctx: Context, cluster: str, folder: Path) -> None:
         label = partial(Label, ctx.fleet.owner, cluster, host=state.host, taken=taken)
         write_backup(ctx, folder, label(BackupKind.CONSUL), state.consul)
         write_backup(ctx, folder, label(BackupKind.SWARM, swarm=state.swarm), join_swarm(state.unlock_key, state.raft))
+
+
+def _keepers_in_no_pool(history: History) -> list[str]:
+    """The workers are in no pool while the empty cluster awaits its restore."""
+    ctx = history.ctx
+    hosts = known_hosts(ctx, (name for name, facts in ctx.fleet.unmanaged.items() if not facts.blank))
+    return [name for name, ssh in in_parallel(lambda name: history.holder(hosts[name]), hosts).items() if ssh]
 
 
 def _download(ctx: Context, host: str, offer: Offer, keys: StateKeys) -> ClusterState | None:

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from urllib.parse import quote, urlsplit
 
 from metalswarm.compose.services.volumes import NO_DATA
+from metalswarm.compose.syntax.names import HTTPS
 from metalswarm.consul.spec import BINARY, HTTPS_PORT, TLS_FOLDER
 from metalswarm.features.backups.keys import keeper_certificate, keeper_login, keeper_password, repository_password
 from metalswarm.features.backups.login import Login
@@ -47,6 +48,7 @@ def render_files(
         **{f"export {name}": value for name, value in login.variables.items() if name.startswith("AWS_")},
         "owner": owner_of(stack, role.cluster),
         "self": host,
+        "proxy_stack": HTTPS,
         "member": "yes" * role.member,
         "maintains": "yes" * role.maintains,
         "at_url": "yes" * bool(wanted.url),

@@ -1,7 +1,5 @@
 """The keys with which managers seal the scheduled backups of the cluster's state, and their opening. No I/O."""
 
-from __future__ import annotations
-
 import io
 import tarfile
 from dataclasses import dataclass, field

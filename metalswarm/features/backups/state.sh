@@ -5,7 +5,16 @@
 # shellcheck shell=bash disable=SC2154,SC2034,SC2164,SC2086 # backup.sh sets the variables and -e; places are a list of words
 
 takes_state() {
-    [ -s "$here/state.secret" ] && [ "$(docker node inspect --format '{{.ManagerStatus.Leader}}' self 2>/dev/null)" = true ]
+    [ -s "$here/state.secret" ] || return
+    [ "$(docker node inspect --format '{{.ManagerStatus.Leader}}' self 2>/dev/null)" = true ] && ! may_await_restore
+}
+
+# A restore begins with a new swarm of one host that runs at most the proxy. Its backup must not become the newest one.
+may_await_restore() {
+    local nodes created
+    read -r nodes created < <(docker info --format '{{.Swarm.Nodes}} {{.Swarm.Cluster.CreatedAt.Unix}}')
+    ((nodes == 1 && $(date +%s) - created < 86400)) || return
+    [ "$(docker service ls -q)" = "$(docker service ls -q --filter "label=com.docker.stack.namespace=$proxy_stack")" ]
 }
 
 # has_state PLACE. New settings may have new keys.

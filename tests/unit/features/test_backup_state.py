@@ -1,8 +1,7 @@
 """Scheduled backups of the cluster's state, with real restic and openssl. Files replace Swarm and Consul."""
 
-from __future__ import annotations
-
 import subprocess
+import time
 from dataclasses import replace
 
 import pytest
@@ -17,6 +16,7 @@ from tests.unit.features.test_backup_scripts import PLACE, empty_repository, hos
 
 KEYS = StateKeys.derive(bytes(32), "blue", StateRole(1, 1, 1))
 DOCKER = """docker() { case $* in
+    *Nodes*) cat "$here/swarm-age" ;; *namespace=https) echo proxy ;; service*) cat "$here/services" ;;
     *Leader*) cat "$here/leads" ;; *RootDir*) echo "$here" ;; *Cluster.ID*) echo swarm1 ;; *AutoLock*) echo true ;;
     *unlock-key*) echo SWMKEY-1-made-up ;; esac; }
     consul=(snapshot); snapshot() { cat "$here/consul" >"${@: -1}"; }"""
@@ -30,6 +30,8 @@ def leader(host):  # noqa: F811
         "state.secret": KEYS.secret,
         "state.pem": KEYS.pem,
         "leads": "true",
+        "swarm-age": "3 0\n",
+        "services": "proxy\n",
         "consul": "kv",
         "swarm/wal": "root key",
     }
@@ -77,14 +79,32 @@ def test_the_leader_saves_the_state_once_and_a_worker_can_neither_read_nor_forge
 def test_a_failure_is_reported_when_it_lasts_and_only_by_the_leader(leader):
     (leader.root / "consul").unlink()
     leader.run("due")
-    assert (offers(leader), leader.run("state_error")) == ([], "")
+    assert (offers(leader), leader.run("state_error").strip()) == ([], "")
     with (leader.root / "settings").open("a") as settings:
         settings.write("date() { echo $((EPOCHSECONDS + 1000)); }\n")
     leader.run("due")
     assert "consul: No such file" in leader.run("state_error")
     (leader.root / "leads").write_text("false")
     leader.run("due")
-    assert leader.run("state_error") == ""
+    assert leader.run("state_error").strip() == ""
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize(
+    ("nodes", "hours", "services", "saved"),
+    [(1, 0, "proxy", 0), (2, 0, "proxy", 1), (1, 25, "proxy", 1), (1, 0, "proxy\nweb", 1)],
+)
+def test_the_empty_swarm_that_awaits_a_restore_gets_no_backup(leader, nodes, hours, services, saved):
+    (leader.root / "swarm-age").write_text(f"{nodes} {int(time.time()) - 3600 * hours}\n")
+    (leader.root / "services").write_text(services)
+    leader.run("due")
+    assert len(offers(leader)) == saved
+
+
+@pytest.mark.integration
+def test_a_stopped_timer_is_reported(leader):
+    leader.configure(more="systemctl() { [[ $* != *.timer ]]; }")
+    assert "metalswarm-backup.timer is stopped" in leader.run("state_error")
 
 
 @pytest.mark.integration
