@@ -15,6 +15,8 @@ from metalswarm.settings.secrets.seeds import rotation_number, seed_name, split_
 
 __all__ = ["ConsulFormed", "RingFormed", "SwarmFormed"]
 
+_OLD_CA = "old_ca"
+
 
 class _Formed(HostResource):
     layer = ""
@@ -85,6 +87,21 @@ class SwarmFormedProvider(_Formed):
             if left:
                 process.warn(f"{cluster}: {left}")
         return {}
+
+    def refresh(self, props: dict[str, Any]) -> dict[str, Any]:
+        from metalswarm.swarm.supervision.maintain import has_old_authority
+
+        ctx, wanted = process.ctx(str(props["owner"])), int((props.get("rotation") or {}).get("swarm", 1))
+        is_old = wanted > 1 and has_old_authority(ctx, str(props["cluster"]), wanted)
+        return {_OLD_CA: is_old} if is_old or _OLD_CA in props else {}
+
+    def drift(self, olds: dict[str, Any], news: dict[str, Any]) -> tuple[str, ...]:
+        if not olds.get(_OLD_CA):
+            return ()
+        process.preview.note_line(
+            f"{news['cluster']}: the swarm gets a new CA, because a restore has revived its old one"
+        )
+        return (_OLD_CA,)
 
 
 class RingFormedProvider(_Formed):

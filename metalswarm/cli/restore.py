@@ -36,9 +36,9 @@ def restore(
 
     with context_of(stack, cluster) as (ctx, id_):
         root, fleet = project_folder(), ctx.fleet
-        folder = backup_folder(fleet, id_, root)
+        folder, records = backup_folder(fleet, id_, root), HostRecords(fleet.data(root).records)
         if not file:
-            fetch_scheduled(ctx, id_, folder)
+            fetch_scheduled(ctx, id_, folder, records)
         backups = [Backup.read(file)] if file else newest_backups(folder, fleet.owner, id_)
         for label in (one.label for one in backups):
             typer.echo(f"{label.kind} of {label.cluster}, taken on {label.host} at {label.taken}", err=True)
@@ -48,5 +48,5 @@ def restore(
         if not yes:
             kinds = " and ".join(one.label.kind for one in backups)
             typer.confirm(f"Replace the current {kinds} data of {cluster}?", abort=True)
-        for line in carry_out(ctx, id_, plan, HostRecords(fleet.data(root).records), ask_key=ask_unlock_key):
+        for line in carry_out(ctx, id_, plan, records, ask_key=ask_unlock_key):
             typer.echo(line)

@@ -41,8 +41,8 @@ def with_curl(stack: LabStack) -> list[str]:
     return [f"{path}:{path}:ro" for path in stack.ssh("n1", "ls -d /usr /lib /lib64", check=False).split()]
 
 
-def configure(stack: LabStack, services: dict[str, Any], **settings: Any) -> None:
-    volumes = {"uploads": {}, "sockets": {"driver_opts": {"type": "tmpfs", "device": "tmpfs"}}}
+def configure(stack: LabStack, services: dict[str, Any], uploads: dict | None = None, **settings: Any) -> None:
+    volumes = {"uploads": uploads or {}, "sockets": {"driver_opts": {"type": "tmpfs", "device": "tmpfs"}}}
     (stack.project.folder / "compose.yaml").write_text(yaml.safe_dump({"services": services, "volumes": volumes}))
     stack.fleet["clusters"]["blue"]["stacks"] = {"shop": {"files": "compose.yaml", **settings}}
 
@@ -121,6 +121,8 @@ def test_a_project_works_as_in_compose(stack: LabStack) -> None:
     for name, host in targets.items():
         services[name]["deploy"] |= on(host)
     configure(stack, services)
+    assert '`metalswarm.shared: "true"` on the volume' in stack.preview().expect(ok=False).output
+    configure(stack, services, uploads={"labels": {"metalswarm.shared": "true"}})
     stack.up().expect()
     assert {name: running(stack, name)[0] for name in targets} == targets
     assert len(nodes_of(stack, "web", "worker")) == len(nodes_of(stack, "proxy", "app", "search-node")) == 1

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from metalswarm.advice import continue_or_read_log
@@ -22,7 +22,6 @@ from metalswarm.consul import spec as paths
 from metalswarm.consul.api import ConsulRefused, ConsulSilent
 from metalswarm.consul.connect import find_leader, member_api
 from metalswarm.consul.leave import await_gone
-from metalswarm.consul.plan import is_behind
 from metalswarm.consul.rotate import reissue_tokens
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.consul.state import observe_files, read_voters
@@ -36,7 +35,6 @@ from metalswarm.machine.identity import refuse_other_machine
 from metalswarm.machine.observe import own_power
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.access import with_port
-from metalswarm.settings.secrets.seeds import split_number
 from metalswarm.settings.spec import ClusterSpec
 from metalswarm.swarm.addresses import advertise_address
 from metalswarm.swarm.contents import is_empty
@@ -48,7 +46,7 @@ from metalswarm.swarm.plan import LocalState, Role
 from metalswarm.swarm.record import ReachedRecord
 from metalswarm.swarm.spec import NodeSpec
 from metalswarm.swarm.state import View, observe_local, observe_view
-from metalswarm.swarm.supervision.maintain import CA_LABEL, revoke_restored_tokens
+from metalswarm.swarm.supervision.maintain import revoke_restored_tokens
 from metalswarm.volumes.inspecting.unasked import possible_members
 from metalswarm.volumes.records.record import Record
 from metalswarm.wait import Deadline, Pending, wait_until
@@ -357,21 +355,8 @@ def restore_swarm(ctx: Context, cluster: str, host: str, sealed: bytes, *, ask_k
         restored = force_new(ctx, api, spec, deadline=ctx.run.deadline(limits.swarm), autolock=bool(plain))
         if revoke_restored_tokens(api, ctx.fleet.clusters[cluster].identity, ctx.run.deadline(limits.swarm)):
             ctx.run.progress(f"{cluster}: replaced the join tokens, because the backup is older than their rotation")
-        if advice := revived_authority(ctx.fleet.clusters[cluster], api.swarm()["Spec"].get("Labels") or {}):
-            ctx.run.progress(f"warning: {advice}")
     Record(ctx, cluster, restored.swarm, (host,)).write_unasked(possible_members(ctx.fleet, cluster))
     return restored.swarm
-
-
-def revived_authority(cluster: ClusterSpec, labels: Mapping[str, str]) -> str:
-    """Return a warning if a restored swarm with these labels has a CA from before a rotation. That needs all nodes."""
-    if not is_behind(labels.get(CA_LABEL), cluster.identity.swarm):
-        return ""
-    edit = f"clusters.{cluster.name}.identity.swarm: {split_number(cluster.identity.swarm)[0] + 1}"
-    return (
-        "the backup is older than the last rotation, so the swarm has its old CA again\n"
-        f"  next: when the cluster is complete, set `{edit}` in the stack file, then run `pulumi up`"
-    )
 
 
 def _key_file(archive: bytes) -> bytes:

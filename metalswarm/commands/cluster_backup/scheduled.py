@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Callable, Iterable, Iterator
+from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
@@ -11,15 +12,17 @@ from metalswarm.commands.cluster_backup.backup import LARGEST, BackupKind, Label
 from metalswarm.context import Context
 from metalswarm.errors import HostError
 from metalswarm.features.backups.history import History
-from metalswarm.features.backups.peers import known_hosts
 from metalswarm.features.backups.plan import FEATURE
 from metalswarm.features.backups.sealing import ClusterState, StateKeys
 from metalswarm.host.connection import connect_quietly
+from metalswarm.machine.records import HostRecords
 from metalswarm.parallel import in_parallel
+from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.volumes.backups.backup_paths import SCRIPT
 from metalswarm.volumes.backups.repositories import BACKUP, list_repositories
 from metalswarm.volumes.decisions.snapshots import owner_of
+from metalswarm.volumes.stock.copies import off_limits
 
 _SECONDS = 330
 
@@ -51,7 +54,7 @@ def choose_state(
     return None
 
 
-def fetch_scheduled(ctx: Context, cluster: str, folder: Path) -> None:
+def fetch_scheduled(ctx: Context, cluster: str, folder: Path, records: HostRecords) -> None:
     """Write the newest scheduled backup into the folder, as `metalswarm backup` does.
 
     Those of the running swarm are left out, because a restore replaces that swarm.
@@ -60,37 +63,44 @@ def fetch_scheduled(ctx: Context, cluster: str, folder: Path) -> None:
     if not ((role := FEATURE.spec(ctx.fleet, spec.managers[0])) and role.state):
         return
     wanted, keys = role.settings, StateKeys.derive(ctx.credentials.seeds(), cluster, role.state)
-    keepers = (*wanted.keepers, *_keepers_in_no_pool(History(ctx, spec, role)))
-    askers = {wanted.server: spec.hosts} if wanted.url else {keeper: (keeper,) for keeper in keepers}
-    catalog = list_repositories(ctx, cluster, askers, partial(connect_quietly, ctx))
+    strays = {} if wanted.url else _keepers_in_no_pool(History(ctx, spec, role), records)
+    askers = {wanted.server: spec.hosts} if wanted.url else {host: (host,) for host in (*wanted.keepers, *strays)}
+
+    def reach(host: str) -> Ssh:
+        return strays.get(host) or connect_quietly(ctx, host)
+
+    catalog = list_repositories(ctx, cluster, askers, reach)
     for gap in catalog.gaps:
         ctx.run.progress(gap)
     with ReachableManagers(ctx, cluster).open(None) as found:
         running = found[1].swarm if found else ""
+    sources = {place: reach(host) for place, host in catalog.asked.items()}
     offers = [
         offer
-        for place, host in catalog.asked.items()
-        for offer in read_offers(place, BACKUP.run(connect_quietly(ctx, host), "list", place).splitlines()[0], owner)
+        for place, ssh in sources.items()
+        for offer in read_offers(place, BACKUP.run(ssh, "list", place).splitlines()[0], owner)
         if offer.swarm != running
     ]
-    if state := choose_state(offers, owner, lambda offer: _download(ctx, catalog.asked[offer.place], offer, keys)):
+    if state := choose_state(offers, owner, lambda offer: _download(ctx, sources[offer.place], offer, keys)):
         taken = f"{datetime.fromtimestamp(state.taken, UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
         label = partial(Label, ctx.fleet.owner, cluster, host=state.host, taken=taken)
         write_backup(ctx, folder, label(BackupKind.CONSUL), state.consul)
         write_backup(ctx, folder, label(BackupKind.SWARM, swarm=state.swarm), join_swarm(state.unlock_key, state.raft))
 
 
-def _keepers_in_no_pool(history: History) -> list[str]:
-    """The workers are in no pool while the empty cluster awaits its restore."""
+def _keepers_in_no_pool(history: History, records: HostRecords) -> dict[str, Ssh]:
+    """The workers are in no pool while the empty cluster awaits its restore. Only their records have their keys."""
     ctx = history.ctx
-    hosts = known_hosts(ctx, (name for name, facts in ctx.fleet.unmanaged.items() if not facts.blank))
-    return [name for name, ssh in in_parallel(lambda name: history.holder(hosts[name]), hosts).items() if ssh]
+    names = [name for name, facts in ctx.fleet.unmanaged.items() if not (facts.blank or off_limits(ctx, name))]
+    keys = records.host_keys(names, {})
+    holders = in_parallel(lambda name: history.holder(replace(ctx.access(name), host_key=keys[name])), keys)
+    return {name: ssh for name, ssh in holders.items() if ssh}
 
 
-def _download(ctx: Context, host: str, offer: Offer, keys: StateKeys) -> ClusterState | None:
+def _download(ctx: Context, ssh: Ssh, offer: Offer, keys: StateKeys) -> ClusterState | None:
     def read(name: str) -> bytes:
         words = (SCRIPT, "state_file", offer.place, offer.id, name)
-        return connect_quietly(ctx, host).script('exec bash "$@"', *words, timeout=_SECONDS, longest=LARGEST).raw
+        return ssh.script('exec bash "$@"', *words, timeout=_SECONDS, longest=LARGEST).raw
 
     try:
         state, why = keys.open(read("content"), read("signature")), "no manager has signed it with the present keys"

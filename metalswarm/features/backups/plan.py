@@ -30,18 +30,14 @@ class Backups(Feature[BackupRole, Sequence[Difference]]):
             return Line("volume backups end; its repository stays on the disk, and is copied to any that remain in use")
         if new is None:
             return Line("volume backups end; existing backups are kept")
-        wanted, parts = new.settings, [] if old else ["restic and rsync are installed"]
-        if new.member:
-            pause = f"containers pause for up to {wanted.max_pause:g} s"
-            parts.append(f"volumes are backed up to {', '.join(wanted.to)} ({wanted.schedule}; {pause})")
-        if new.state:
-            parts.append("so is the state of Swarm and Consul, encrypted")
-        parts += _describe_repositories(old, new)
-        if new.maintains and wanted.prune:
-            parts.append(f"backups are deleted after {wanted.keep} days")
-        if old and old.seed_number != new.seed_number:
-            parts.append("the backups get a new password")
-        return Line("; ".join(parts))
+        before = [*_describe_role(old)] if old else []
+        parts = [] if old else ["restic and rsync are installed"]
+        parts += [part for part in _describe_role(new) if part not in before]
+        if old:
+            parts += _describe_changes(old, new)
+        if gets_history(old, new):
+            parts.append("the repository gets any earlier backups that other hosts keep")
+        return Line("; ".join(parts) or "the settings of the backups are updated")
 
     def describe_services(self, old: Fleet, new: Fleet, updates: Mapping[str, StacksUpdate]) -> Iterator[Line]:
         """Name the volumes whose backups begin, or go to other places."""
@@ -86,15 +82,30 @@ def gets_history(old: BackupRole | None, new: BackupRole) -> bool:
     return new.maintains and not is_same
 
 
-def _describe_repositories(old: BackupRole | None, new: BackupRole) -> Iterator[str]:
-    if new.keeps:
-        yield f"rclone serves a backup repository on port {new.settings.port}"
-    elif old and old.keeps:
+def _describe_role(role: BackupRole) -> Iterator[str]:
+    wanted = role.settings
+    if role.member:
+        pause = f"containers pause for up to {wanted.max_pause:g} s"
+        yield f"volumes are backed up to {', '.join(wanted.to)} ({wanted.schedule}; {pause})"
+    if role.state:
+        yield "the state of Swarm and Consul gets encrypted backups"
+    if role.keeps:
+        yield f"rclone serves a backup repository on port {wanted.port}"
+    if role.maintains and wanted.prune:
+        yield f"backups are deleted after {wanted.keep} days"
+
+
+def _describe_changes(old: BackupRole, new: BackupRole) -> Iterator[str]:
+    if old.keeps and not new.keeps:
         yield "its backups are copied to the other repositories; its own is no longer used, and stays on the disk"
-    if gets_history(old, new):
-        yield "the repository gets any earlier backups that other hosts keep"
-    if old and old.settings.url not in ("", new.settings.url):
+    if old.settings.url not in ("", new.settings.url):
         yield f"earlier backups stay at {old.settings.url}, and are NO LONGER LISTED OR RESTORED"
+    if old.state and not new.state:
+        yield "the host no longer backs up the state of Swarm and Consul"
+    elif old.state not in (None, new.state):
+        yield "the backups of the cluster's state get new keys, and the earlier ones can no longer be restored"
+    if old.seed_number != new.seed_number:
+        yield "the backups get a new password"
 
 
 FEATURE = Backups()

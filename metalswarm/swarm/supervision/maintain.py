@@ -24,9 +24,6 @@ from metalswarm.swarm.tasks.placement import LABEL, Service, gaining
 from metalswarm.swarm.tasks.service_state import STOPPED
 from metalswarm.wait import Deadline, Pending, wait_until
 
-__all__ = ["CA_LABEL", "JOIN_LABEL", "authority_left", "rebalance", "revoke_restored_tokens", "rotate_swarm"]
-
-
 # Labels of the swarm. They are written in the same request as the rotation, so each number rotates exactly once.
 JOIN_LABEL = "metalswarm.join"
 CA_LABEL = "metalswarm.ca"
@@ -72,6 +69,12 @@ def _update(
         return True
 
     _ask(ctx, cluster, "the swarm accepts the rotation", probe, deadline)
+
+
+def has_old_authority(ctx: Context, cluster: str, ca: int) -> bool:
+    """Return True if a manager answers, and its swarm lacks that rotation of the CA, as after a restore."""
+    with ReachableManagers(ctx, cluster).open(None) as found:
+        return found is not None and is_behind((found[0].swarm()["Spec"].get("Labels") or {}).get(CA_LABEL), ca)
 
 
 def revoke_restored_tokens(api: DockerApi, identity: Identity, deadline: Deadline) -> bool:

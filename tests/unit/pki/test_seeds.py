@@ -8,7 +8,6 @@ from unittest.mock import Mock
 
 import pytest
 
-from metalswarm.commands.cluster_backup.recover import revived_authority
 from metalswarm.consul.plan import candidates, lowered, raised
 from metalswarm.docker.access import api_access
 from metalswarm.errors import SettingsError
@@ -70,12 +69,6 @@ def test_a_wrong_seed_is_refused_before_any_change(fleet, second, said):
         credentials.check(secret_names(fleet))
     with pytest.raises(SettingsError, match=f"metalswarm:seed-2: {said}"):
         Authority.of(credentials.seeds(), "blue", SECOND)
-
-
-def test_a_restored_swarm_from_before_the_rotation_names_the_edit(fleet):
-    cluster = fleet.clusters["blue"]
-    assert "set `clusters.blue.identity.swarm: 2`" in revived_authority(cluster, {})
-    assert not revived_authority(cluster, dict.fromkeys(("metalswarm.ca", "metalswarm.join"), str(SECOND)))
 
 
 @pytest.mark.parametrize(

@@ -59,6 +59,20 @@ def test_a_raised_number_of_the_swarm_is_an_update_and_a_number_that_never_was_i
     assert not link.diff(born.id, arriving(after), raised).changes
 
 
+def test_a_refresh_finds_the_old_ca_of_a_restored_swarm_and_the_update_replaces_it(act, fleet, inputs) -> None:
+    act("metalswarm.swarm.membership.gates.wait_formed")
+    rotate = act("metalswarm.swarm.supervision.maintain.rotate_swarm", "")
+    act("metalswarm.swarm.supervision.maintain.has_old_authority", True)
+    link, blue = SwarmFormedProvider(), replace(fleet.clusters["blue"], identity=Identity(swarm=2))
+    raised = arriving({**inputs, "rotation": swarm_rotation(blue)})
+    born = link.create(raised)
+    restored = arriving(link.read(born.id, arriving(born.outs)).outs)
+    assert link.diff(born.id, restored, raised).changes
+    after = link.update(born.id, restored, raised).outs
+    assert (rotate.call_count, rotate.call_args.kwargs["ca"]) == (2, 2)
+    assert not link.diff(born.id, arriving(after), raised).changes
+
+
 def test_a_layer_that_does_not_stand_in_time_makes_no_barrier(act, inputs) -> None:
     act("metalswarm.consul.formed.wait_formed", ClusterError("no leader"))
     with pytest.raises(ClusterError, match="no leader"):
