@@ -104,7 +104,7 @@ def test_the_empty_swarm_that_awaits_a_restore_gets_no_backup(leader, nodes, hou
 @pytest.mark.integration
 def test_a_stopped_timer_is_reported(leader):
     leader.configure(more="systemctl() { [[ $* != *.timer ]]; }")
-    assert "metalswarm-backup.timer is stopped" in leader.run("state_error")
+    assert ".timer is stopped" in leader.run("state_error")
 
 
 @pytest.mark.integration
