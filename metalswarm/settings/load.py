@@ -29,6 +29,7 @@ from metalswarm.settings.models.tuning import PROFILES
 from metalswarm.settings.problems import PROGRAM, Problems
 from metalswarm.settings.reading.inventory import Inventory, read_inventory
 from metalswarm.settings.reading.parse import Intent, check_text, read_intent, with_includes
+from metalswarm.settings.reading.unapplied import without_unapplied
 from metalswarm.settings.reading.yaml_files import StackLoader, read_yaml
 from metalswarm.settings.secrets.seeds import with_seed
 from metalswarm.settings.sections.consul_release import BUILT_IN
@@ -292,7 +293,7 @@ def load_fleet(
         # Without an included file, most other checks would fail too. Only the inventory is still checked.
         read_inventory(_named_inventory(document), root, problems)
         problems.raise_if_any()
-    intent = with_boot_files(read_intent(merged, problems), root, problems)
+    intent = with_boot_files(read_intent(without_unapplied(merged, problems.harms), problems), root, problems)
     _check_new_name(intent.renamed, stack, problems)
     if intent.inventory == []:
         problems.add("inventory", "is missing", "a list of inventory files")
@@ -302,12 +303,12 @@ def load_fleet(
     # If an inventory is unreadable, each reference to its hosts would add a useless problem.
     if inventory.complete and inventory.files:
         check(intent, inventory, problems)
-        if warnings is not None:
-            _check_unused_firewalls(intent, problems)
+        _check_unused_firewalls(intent, problems.harms)
     problems.raise_if_any()
     fleet = _with_roles(resolve(intent, inventory, owner, unencrypted), problems)
     if warnings is not None:
-        warnings += network_warnings(intent, fleet)
+        warnings += network_warnings(intent, fleet, problems.harms)
+        problems.harms.raise_if_any()
     return fleet
 
 

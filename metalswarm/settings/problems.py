@@ -82,7 +82,9 @@ class Problems:
     @cached_property
     def harms(self) -> Problems:
         """Valid settings that would do harm. They stop an update, but no refresh, destroy or other command."""
-        return Problems()
+        found = Problems()
+        found.origin, found.place = self.origin, self.place
+        return found
 
     def add(
         self,

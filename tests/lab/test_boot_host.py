@@ -87,6 +87,7 @@ def tagged_network(lab: Lab) -> Iterator[dict[str, object]]:
             "vlan": 10,
             "prefix": 32,
             "gateway": workstation,
+            "dns": [],
             "static_routes": [{"to": f"{behind_router(lab)}/32", "via": router}],
             "ipv6": {"addresses": {"n2": f"{IPV6}::2/64"}},
         }

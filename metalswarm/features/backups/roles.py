@@ -21,12 +21,17 @@ def assign_roles(fleet: Fleet, problems: Problems) -> Fleet:
     :raises SettingsError: the backups cannot work.
     """
     hosts = dict(fleet.hosts)
-    for cluster in fleet.clusters.values():
+    # While an update refuses a keeper of two clusters, the host serves the one that names it.
+    for cluster in sorted(
+        fleet.clusters.values(), key=lambda one: not (one.backup.volumes and one.backup.volumes.chosen)
+    ):
         if not (wanted := cluster.backup.volumes):
             continue
         find_problems = _url_problems if wanted.url else _problems
         for what, allowed in () if wanted.chosen else find_problems(fleet, cluster, wanted):
             problems.add(("clusters", cluster.name, "backup", "volumes", "to"), what, allowed, value=[*wanted.to])
+        for what, allowed in () if wanted.chosen else _shared_keepers(fleet, cluster, wanted):
+            problems.harms.add(("clusters", cluster.name, "backup", "volumes", "to"), what, allowed, value=[*wanted.to])
         if {*wanted.keepers} & {*cluster.hosts} and wanted.port in (*_TAKEN, cluster.swarm.port):
             path = ("clusters", cluster.name, "backup", "volumes", "port")
             problems.add(path, "is a port of SSH, Docker or Consul", "an unused port", value=wanted.port)
@@ -56,17 +61,21 @@ def is_in_service(fleet: Fleet, name: str) -> bool:
 def _problems(fleet: Fleet, cluster: ClusterSpec, wanted: VolumeBackups) -> Iterator[tuple[str, str]]:
     if len(wanted.to) == 1 and wanted.to[0] in cluster.hosts:
         yield "would have the only backup of its own volumes", "two hosts or more, one outside the cluster, or no `to`"
-    others = [(one, one.backup.volumes) for one in fleet.clusters.values() if one is not cluster]
     for name in wanted.keepers:
         host = fleet.hosts.get(name)
         if host is None or not is_in_service(fleet, name):
             yield f"has {name}, which is not in service", "hosts of a cluster, or with the purpose ready or docker"
-        elif taken := [one.name for one, theirs in others if theirs and name in (*one.hosts, *theirs.keepers)]:
-            allowed = f"hosts that serve one cluster's backups, or `clusters.{taken[0]}.backup.volumes: none`"
-            yield f"has {name}, which takes part in the backups of {taken[0]}", allowed
         elif blocked := [one for one in fleet.members(cluster.id) if _blocks(host, one, wanted.port)]:
             allowed = f"a host that admits them; add them to `firewall.ports.{wanted.port}`"
             yield f"has {name}, whose firewall blocks {', '.join(one.access.own_address for one in blocked)}", allowed
+
+
+def _shared_keepers(fleet: Fleet, cluster: ClusterSpec, wanted: VolumeBackups) -> Iterator[tuple[str, str]]:
+    others = [(one, one.backup.volumes) for one in fleet.clusters.values() if one is not cluster]
+    for name in wanted.keepers:
+        if taken := [one.name for one, theirs in others if theirs and name in (*one.hosts, *theirs.keepers)]:
+            allowed = f"hosts that serve one cluster's backups, or `clusters.{taken[0]}.backup.volumes: none`"
+            yield f"has {name}, which takes part in the backups of {taken[0]}", allowed
 
 
 def _blocks(keeper: HostSpec, member: HostSpec, port: int) -> bool:

@@ -54,7 +54,7 @@ def check_daemon(intent: Intent, problems: Problems) -> None:
             path = _STACK if key not in own and key in swarm_conflicts(common) else ("tuning", tuning or "", "daemon")
             refused[(*path, key)] = (allowed, whole[key])
     for path, (allowed, value) in refused.items():
-        problems.add(path, "does not work in swarm mode", allowed, value=value)
+        problems.harms.add(path, "does not work in swarm mode", allowed, value=value)
 
 
 def _check_keys(path: Path, daemon: Mapping[str, Any], problems: Problems) -> None:

@@ -35,12 +35,10 @@ class _Mistake:
         (problems.harms if self.is_certain else problems).add(path, self.what, self.allowed, value=value)
 
 
-def network_warnings(intent: Intent, fleet: Fleet) -> list[str]:
-    """Return the warnings for settings without problems.
-
-    :raises SettingsError: a mistake is certain.
-    """
+def network_warnings(intent: Intent, fleet: Fleet, harms: Problems) -> list[str]:
+    """Return the warnings for settings without problems, and add the certain mistakes to `harms`."""
     found = Problems()
+    found.harms = harms
     made = {
         name: list(parts_of(("pools", name, "network"), pool.network))
         for name, pool in intent.pools.items()
@@ -66,16 +64,16 @@ def network_warnings(intent: Intent, fleet: Fleet) -> list[str]:
             if pool.network or any(part.name == interface for several in made.values() for part in several):
                 for mistake in _of_interface(interface, name, pool.network or HostNetworkModel(), parts):
                     mistake.add_to(found, where, interface)
-    found.harms.raise_if_any()
-    _warn_of_missing_dns(fleet, found)
+    _refuse_missing_dns(intent, fleet, harms)
     return found.lines
 
 
-def _warn_of_missing_dns(fleet: Fleet, found: Problems) -> None:
+def _refuse_missing_dns(intent: Intent, fleet: Fleet, harms: Problems) -> None:
     hosts = (host for host in fleet.hosts.values() if host.network and host.network.prefix and not host.network.dns)
-    for pool in dict.fromkeys(host.pool for host in hosts):
-        what = "is missing, so the installed systems cannot resolve the names of package sources"
-        found.add(("pools", pool, "network", "dns"), what, "the addresses of DNS servers")
+    for name in dict.fromkeys(host.pool for host in hosts):
+        if (pool := intent.pools[name]) and pool.network and "dns" not in pool.network.model_fields_set:
+            what = "is missing, so the installed systems cannot resolve the names of package sources"
+            harms.add(("pools", name, "network", "dns"), what, "the addresses of DNS servers, or [] if they need none")
 
 
 def _has_address(host: HostSpec | None, address: str) -> bool:

@@ -72,9 +72,6 @@ def _one_file(value: Any) -> Any:
 
 
 def _stack(value: Any) -> Any:
-    if isinstance(value, Mapping) and "adapt" in value:
-        allowed = "the stack without that key. The preview names each running service that this changes"
-        raise problem("has the key `adapt`, but files are now always adapted to Swarm", allowed, shown=False)
     return {"files": value} if isinstance(value, str | list) else value
 
 

@@ -13,7 +13,6 @@ import pytest
 
 from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.compose.previews.unasked import lost_dotenvs, unasked_changes
-from metalswarm.errors import SettingsError
 from metalswarm.providers.docker_stacks import DockerStacksProvider
 from tests.unit.compose.projects import SEED, db, prepare
 from tests.unit.compose.test_meaning import CASES
@@ -132,12 +131,6 @@ def test_a_plan_from_a_machine_without_docker_is_no_permission(tmp_path: Path, n
     assert [
         *unasked_changes(last, {"shop": {key: now["shop"].get(key, ()) for key in ("digest", "read_as", "adaptable")}})
     ]
-
-
-@pytest.mark.parametrize("value", [True, False])
-def test_the_key_adapt_is_refused_with_the_edit(tmp_path: Path, value: bool) -> None:
-    with pytest.raises(SettingsError, match=r"stacks.shop: has the key `adapt`.*allowed: the stack without that key"):
-        prepare(tmp_path, db(""), compose=True, adapt=value)
 
 
 def test_a_clone_without_the_last_dotenv_is_refused_until_it_has_an_empty_one(tmp_path: Path) -> None:

@@ -53,7 +53,6 @@ def test_each_limit_can_be_turned_off(tmp_path: Path) -> None:
     [
         ({"keep_images": 0}, "allowed: 1 or more, or `all`"),
         ({"keep_images": False}, "allowed: 1 or more, or `all`"),
-        ({"refuse_host_certificates": False}, "docker.refuse_host_certificates"),
     ],
 )
 def test_bad_values_are_refused(tmp_path: Path, docker: dict[str, Any], refusal: str) -> None:

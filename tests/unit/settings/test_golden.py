@@ -17,7 +17,7 @@ CASES = Path(__file__).parents[2] / "golden" / "settings"
 def come_of(folder: Path) -> tuple[str, str]:
     document = yaml.safe_load((folder / "fleet.yaml").read_text(encoding="utf-8").replace(": off", ": 'off'"))
     try:
-        fleet = load_fleet(document, root=folder, owner="metalswarm/test")
+        fleet = load_fleet(document, root=folder, owner="metalswarm/test", warnings=[])
     except SettingsError as error:
         return "expect.txt", "\n".join(error.problems) + "\n"
     return "expect.json", json.dumps(dataclasses.asdict(fleet), indent=2) + "\n"

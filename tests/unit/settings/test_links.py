@@ -172,7 +172,6 @@ SECOND_POOL = {"pools": {"engines": {"purpose": "swarm", "cluster": "blue", "sys
 @pytest.mark.parametrize(
     ("network", "edit", "said"),
     [
-        ({"prefix": 24}, {}, "network.dns: is missing"),
         (ON_BRIDGE, {}, "links.a.subnet = 172.17.5.0/24: overlaps Docker's bridge docker0 (172.17.0.0/16)"),
         ({"vlans": {"a": VLAN | {"subnet": "172.18.0.0/24"}}}, {}, "docker_gwbridge (172.18.0.0/16)"),
         ({"vlans": {"a": PUBLIC}}, {}, "too small for the host number 70 of n2, which gets 203.0.113.6"),
@@ -195,6 +194,7 @@ def test_a_probable_mistake_is_valid_with_a_warning(tmp_path, network, edit, sai
     ("network", "edit", "said"),
     [
         ({"links": {"a": BACK}}, {"docker": {"daemon": {"bip": "10.5.0.254/16"}}}, "their routes conflict"),
+        ({"prefix": 24}, {}, "network.dns: is missing"),
         ({"bond": "lacp"}, swarm(interface="eno1"), "whose cards are all in bond0; allowed: bond0"),
         (TAGGED, swarm(interface="eno1") | {"boot": {"subnet": None}}, "has no address in pool core, which has `vlan`"),
     ],
@@ -212,6 +212,7 @@ def test_a_certain_mistake_is_refused_but_commands_still_read_the_settings(tmp_p
         ({"links": {"a": BACK}}, swarm(interface="enp65s0f1np1")),
         ({"bond": "lacp"}, swarm(interface="bond0")),
         ({"prefix": 24, "dns": ["10.0.0.53"]}, {}),
+        ({"prefix": 24, "dns": []}, {}),
     ],
 )
 def test_a_corrected_network_has_no_warning(tmp_path, network, edit):
