@@ -39,6 +39,7 @@ from metalswarm.cluster.fleet_plan import (
     without_services,
 )
 from metalswarm.cluster.quorum import Judgement
+from metalswarm.cluster.stored_consents import RECOVERED
 from metalswarm.compat.plan import read_plan
 from metalswarm.compat.releases import RELEASE, downgrade_refusal, this_release
 from metalswarm.errors import PlanRefused
@@ -75,8 +76,9 @@ class FleetPlanProvider(HostResource):
         if refusal := downgrade_refusal(plain(olds or {}), wanted.fleet.limits.downgrade):
             return CheckResult(news, [CheckFailure("", refusal)])
         last = read_plan(plain(olds or {}), wanted.fleet)
+        was_compared = last.used_consents is not None  # the same release began to store these
         last, wanted = _with_used_consents(last, wanted)
-        compare_with_other_stacks(last.fleet, wanted.fleet)
+        compare_with_other_stacks(last.fleet, wanted.fleet, was_compared=was_compared)
         new, judgements = _judge(last, wanted)
         old = _formed(last, new, judgements)
         if old is not last:
@@ -145,7 +147,7 @@ class FleetPlanProvider(HostResource):
         check_leavers(ctx, last.fleet)
         marks = seed_outputs(ctx.fleet, ctx.credentials)
         if not old.fleet.clusters:
-            return {"contents": {}, "observed": {}, **marks}
+            return {"contents": {}, "observed": {}, **marks, **({} if before else _recover_consents(ctx))}
         check_stacks(ctx, old.fleet.clusters, Path.cwd())
         _look_again(ctx, before, old.fleet, new.fleet)
         _refuse_held_rotation(ctx, old.fleet)
@@ -192,6 +194,12 @@ def _with_used_consents(last: Plan, wanted: Plan) -> tuple[Plan, ...]:
     used = process.consents.for_plan(last, wanted.written)
     process.drop_used_consents()
     return tuple(replace(plan, used_consents=carried_over(plan.written, used)) for plan in (last, wanted))
+
+
+def _recover_consents(ctx: Context) -> dict[str, Any]:
+    used = process.consents.recover(ctx)
+    process.drop_used_consents()
+    return {RECOVERED: dict(used)} if used else {}
 
 
 def _explained(refused: list[CheckFailure]) -> list[CheckFailure]:

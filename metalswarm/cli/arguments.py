@@ -31,7 +31,7 @@ def check_name(option: str, name: str) -> None:
 
 
 @contextmanager
-def context_of(stack: str | None, cluster: str) -> Iterator[tuple[Context, str]]:
+def context_of(stack: str | None, cluster: str, *, writes: bool = False) -> Iterator[tuple[Context, str]]:
     """Open the context of a stack for a command on one cluster, and return it with the cluster's id.
 
     Progress goes to stderr, and Ctrl-C cancels.
@@ -42,5 +42,5 @@ def context_of(stack: str | None, cluster: str) -> Iterator[tuple[Context, str]]
     run = begin_run()
     fleet, credentials = stacks.open_stack(stack)
     spec = stacks.named_cluster(fleet, cluster)
-    with stacks.open_context(fleet, credentials, run, stacks.Stack(stack)) as ctx:
+    with stacks.open_context(fleet, credentials, run, stacks.Stack(stack), writes=writes) as ctx:
         yield ctx, spec.id

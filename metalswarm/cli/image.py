@@ -79,7 +79,7 @@ def _on_stack(stack: str | None, act: Callable[[Context], Mapping[str, MetalErro
 
     run = begin_run()
     fleet, credentials = open_stack(stack)
-    with open_context(fleet, credentials, run, Stack(stack)) as ctx:
+    with open_context(fleet, credentials, run, Stack(stack), writes=True) as ctx:
         failures = act(ctx)
     for error in failures.values():
         typer.echo(str(error), err=True)

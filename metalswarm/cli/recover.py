@@ -33,7 +33,7 @@ def recover(
     from metalswarm.errors import PlanRefused
     from metalswarm.settings.validate import named_hosts
 
-    with context_of(stack, cluster) as (ctx, id_):
+    with context_of(stack, cluster, writes=True) as (ctx, id_):
         named_hosts(ctx.fleet, dead or (), "--dead")
         named_hosts(ctx.fleet, [manager] if manager else (), "--manager")
         plan = decide_recovery(observe_recovery(ctx, id_), given_up=dead or (), founder=manager)

@@ -34,7 +34,7 @@ def restore(
     from metalswarm.machine.records import HostRecords
     from metalswarm.project.stack import project_folder
 
-    with context_of(stack, cluster) as (ctx, id_):
+    with context_of(stack, cluster, writes=True) as (ctx, id_):
         root, fleet = project_folder(), ctx.fleet
         folder, records = backup_folder(fleet, id_, root), HostRecords(fleet.data(root).records)
         if not file:

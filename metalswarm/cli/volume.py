@@ -72,7 +72,7 @@ def prune(
     from metalswarm.volumes.records.lock import answering_clusters, locked_for_command
     from metalswarm.volumes.stock.census_spec import DATA
 
-    with _opened(stack) as ctx:
+    with _opened(stack, writes=not dry_run) as ctx:
         records = answering_clusters(ctx)
         unlocked = ctx.fleet.clusters.keys() - {record.cluster for record in records}
         spared = {host.name for cluster in unlocked for host in ctx.fleet.members(cluster)}
@@ -139,7 +139,7 @@ def _left_on(host: str, stack: str | None) -> Iterator[tuple[Context, Leftovers]
     from metalswarm.settings.validate import named_hosts
     from metalswarm.volumes.inspecting.leftovers import find_leftovers
 
-    with _opened(stack) as ctx:
+    with _opened(stack, writes=True) as ctx:
         named_hosts(ctx.fleet, [host])
         yield ctx, find_leftovers(ctx, host)
 
@@ -157,17 +157,17 @@ def _show(ctx: Context, left: Leftovers) -> None:
 
 @contextmanager
 def _listed(stack: str | None, volumes: Collection[str]) -> Iterator[tuple[Context, Listing]]:
-    with _opened(stack) as ctx:
+    with _opened(stack, writes=False) as ctx:
         yield ctx, _list(ctx, volumes)
 
 
 @contextmanager
-def _opened(stack: str | None) -> Iterator[Context]:
+def _opened(stack: str | None, *, writes: bool) -> Iterator[Context]:
     from metalswarm.project.stack import Stack, open_context, open_stack
 
     run = begin_run()
     fleet, credentials = open_stack(stack)
-    with open_context(fleet, credentials, run, Stack(stack)) as ctx:
+    with open_context(fleet, credentials, run, Stack(stack), writes=writes) as ctx:
         yield ctx
 
 

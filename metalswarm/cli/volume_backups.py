@@ -138,7 +138,7 @@ def restore(
     )
     moment = read_time(time or "latest")
     with (
-        _opened(stack, cluster) as record,
+        _opened(stack, cluster, writes=True) as record,
         locked_for_command(record.ctx, [record], "metalswarm volume restore") as check,
     ):
         seen = record.look()
@@ -252,14 +252,14 @@ def _choose(fleet: Fleet, name: str | None) -> ClusterSpec:
 
 
 @contextmanager
-def _opened(stack: str | None, cluster: str | None) -> Iterator[Record]:
+def _opened(stack: str | None, cluster: str | None, *, writes: bool = False) -> Iterator[Record]:
     from metalswarm.project.stack import Stack, open_context, open_stack
     from metalswarm.volumes.records.record import Record
 
     run = begin_run()
     fleet, credentials = open_stack(stack)
     chosen = _choose(fleet, cluster)
-    with open_context(fleet, credentials, run, Stack(stack)) as ctx:
+    with open_context(fleet, credentials, run, Stack(stack), writes=writes) as ctx:
         yield Record(ctx, chosen.id, None)
 
 

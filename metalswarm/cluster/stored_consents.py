@@ -16,7 +16,10 @@ from metalswarm.settings.codec import unpack
 from metalswarm.settings.secrets.saved_secrets import OURS
 from metalswarm.settings.spec import Fleet
 
-__all__ = ["pending_deletions", "stored_consents", "used_by_unknown_update"]
+__all__ = ["RECOVERED", "pending_deletions", "stored_consents", "used_by_unknown_update"]
+
+RECOVERED = "recovered_consents"
+"""Output of `FleetPlan` after a lost state: the used consents that the swarms knew."""
 
 
 def stored_consents(state: Mapping[str, Any]) -> dict[str, int]:
@@ -31,9 +34,13 @@ def stored_consents(state: Mapping[str, Any]) -> dict[str, int]:
         settings = plan.get("settings")
         return used_by_unknown_update(unpack(Fleet, settings), {}) if isinstance(settings, str) and settings else {}
     used = {name: int(number) for name, number in plan["used_consents"].items()}
+    later = [
+        (one.get("outputs") or {}).get(RECOVERED, {}) for (kind, _), one in resources.items() if kind == "FleetPlan"
+    ]
     if not {f"{kind} {id_}" for kind, id_ in resources}.intersection(last.get("deletions", ())):
-        for name, number in last.get("consents", {}).items():
-            used[name] = max(int(number), used.get(name, 0))
+        later.append(last.get("consents", {}))
+    for name, number in (item for consents in later for item in consents.items()):
+        used[name] = max(int(number), used.get(name, 0))
     return used
 
 

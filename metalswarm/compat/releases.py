@@ -1,4 +1,4 @@
-"""The release that wrote a state. An older one lacks the guards of the newer one, so it refuses an update."""
+"""The release that wrote a state. An older one lacks the guards of the newer one, so it changes nothing."""
 
 from __future__ import annotations
 
@@ -7,6 +7,8 @@ from collections.abc import Mapping
 from functools import cache
 from importlib.metadata import PackageNotFoundError, version
 from typing import Any
+
+from metalswarm.errors import PlanRefused
 
 RELEASE = "release"
 """The input of `FleetPlan` with the version of the package. No diff compares it."""
@@ -44,12 +46,25 @@ def downgrade_refusal(plan: Mapping[str, Any], consent: str) -> str:
     return ""
 
 
+def refuse_newer_state(state: Mapping[str, Any], consent: str) -> None:
+    """Refuse a destroy, or a command that writes, if a newer release wrote this output of `pulumi stack export`.
+
+    :param consent: the value of `limits.downgrade`.
+    """
+    if newer_state_warning(state) and (refusal := downgrade_refusal(_plan_in(state), consent)):
+        what, _, next_step = refusal.partition("\n  next: ")
+        raise PlanRefused(what, next_step=next_step)
+
+
 def newer_state_warning(state: Mapping[str, Any]) -> str:
-    """Return a warning for a destroy or a command if a newer release wrote this output of `pulumi stack export`."""
-    resources = (state.get("deployment") or {}).get("resources") or ()
-    plans = (resource.get("inputs") or {} for resource in resources if resource["type"].endswith(":FleetPlan"))
-    written = str(next(plans, {}).get(RELEASE, ""))
+    """Return a warning if a newer release wrote this output of `pulumi stack export`."""
+    written = str(_plan_in(state).get(RELEASE, ""))
     return _describe(written) if _is_newer(written, this_release()) else ""
+
+
+def _plan_in(state: Mapping[str, Any]) -> Mapping[str, Any]:
+    resources = (state.get("deployment") or {}).get("resources") or ()
+    return next((one.get("inputs") or {} for one in resources if one["type"].endswith(":FleetPlan")), {})
 
 
 def _describe(written: str) -> str:

@@ -23,7 +23,7 @@ from metalswarm.commands.status.last_update import (
     saved_host_keys,
     saved_revocations,
 )
-from metalswarm.compat.releases import newer_state_warning
+from metalswarm.compat.releases import newer_state_warning, refuse_newer_state
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault, SettingsError
 from metalswarm.features.saved_members import members_in, unencrypted_clusters
@@ -92,8 +92,6 @@ class Stack:
     def state(self) -> dict[str, Any]:
         """Return the output of `pulumi stack export`, with the secret settings in plain text."""
         state = dict(self._ask("stack", "export"))
-        if warning := newer_state_warning(state):
-            _warn_once(warning)
         if not has_secrets(state):
             return state
         hide_arguments()
@@ -120,11 +118,6 @@ class Stack:
 
     def _ask(self, *arguments: str, **variables: str) -> Any:
         return json.loads(ask_pulumi(self.folder, *arguments, "--stack", self.name, **variables))
-
-
-@cache
-def _warn_once(warning: str) -> None:
-    sys.stderr.write(f"warning: {warning}\n")
 
 
 def open_stack(stack: str | None = None, *, root: Path | None = None) -> tuple[Fleet, Credentials]:
@@ -248,11 +241,15 @@ def _fleet(stack: Stack, config: Mapping[str, str], unencrypted: Unencrypted) ->
         raise
 
 
-def open_context(fleet: Fleet, credentials: Credentials, run: Run, stack: Stack | None = None) -> Context:
+def open_context(
+    fleet: Fleet, credentials: Credentials, run: Run, stack: Stack | None = None, *, writes: bool = False
+) -> Context:
     """Open the context of a stack, with the known host keys, and without the consents that the next update ignores.
 
     :param stack: None takes the one that owns the fleet, in the nearest project and the default organisation.
+    :param writes: the command changes volumes, images or a cluster's state.
     :raises SettingsError: the data folder cannot be used.
+    :raises PlanRefused: it writes, and a newer release has made the last update.
     """
     stack = stack or Stack(fleet.stack)
     data = fleet.data(stack.folder)
@@ -266,6 +263,10 @@ def open_context(fleet: Fleet, credentials: Credentials, run: Run, stack: Stack 
         # A host that has just been removed from its pool still has its key in the state.
         saved = saved_host_keys(state)
         keys = records.host_keys({*fleet.hosts, *saved}, saved)
+    if writes:
+        refuse_newer_state(state, fleet.limits.downgrade)
+    elif warning := newer_state_warning(state):
+        sys.stderr.write(f"warning: {warning}\n")
     used = stored_consents(state)
     # The advice that ends an eviction has to name `fence` as long as the stack file has it.
     ignored = {name: number for name, number in used.items() if not name.startswith("fence/")}

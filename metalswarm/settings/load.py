@@ -281,6 +281,8 @@ def load_fleet(
             f"metalswarm init --stack {stack} r1-01=10.77.1.11,bmc=10.9.1.11. Secrets in the file stay there",
         )
     problems = Problems()
+    if warnings is not None:
+        problems.harms = problems
     if not isinstance(document, Mapping):
         problems.add(FLEET_KEY, "has the wrong type", "the fleet document, a map")
         problems.raise_if_any()
@@ -307,8 +309,7 @@ def load_fleet(
     problems.raise_if_any()
     fleet = _with_roles(resolve(intent, inventory, owner, unencrypted), problems)
     if warnings is not None:
-        warnings += network_warnings(intent, fleet, problems.harms)
-        problems.harms.raise_if_any()
+        warnings += network_warnings(intent, fleet)
     return fleet
 
 

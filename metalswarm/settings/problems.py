@@ -82,9 +82,7 @@ class Problems:
     @cached_property
     def harms(self) -> Problems:
         """Valid settings that would do harm. They stop an update, but no refresh, destroy or other command."""
-        found = Problems()
-        found.origin, found.place = self.origin, self.place
-        return found
+        return Problems()
 
     def add(
         self,

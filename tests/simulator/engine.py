@@ -236,6 +236,9 @@ class _Run:
         self.world.clock.run()
         gone = [name for name in self.state if name not in self.wanted]
         self.changes |= bool(gone)
+        if "UsedConsents consents" in self._done and not self.dry:
+            self.world.clock.start(partial(self._try, lambda: process.consents.store(process.ctx(OWNER))))
+            self.world.clock.run()
         # The program fails with any of its resources, and the engine then deletes nothing.
         while gone and not (self.dry or self.outcome.errors or self._is_stopped):
             needed = {need for name in gone for need in self.state[name].wanted.needs}

@@ -17,7 +17,6 @@ from metalswarm.errors import SettingsError
 from metalswarm.volumes.records.observe import UNASKED_LABEL
 from tests.lab.advice import advice_of, parts_of
 from tests.simulator import backups, docker, invariants, recovery, releases
-from tests.simulator.consents import Consents
 from tests.simulator.edits import WEB, EditSteps
 from tests.simulator.engine import Outcome
 from tests.simulator.hosts import DATA, MIB, Host
@@ -218,7 +217,6 @@ class Operator(EditSteps, ReplicatedSteps, SiteSteps):
 
     def lose_state(self) -> None:
         self.simulation.engine.state, self._tried = {}, {}
-        self.simulation.consents = Consents()
         self._forgotten = {entry["Spec"]["Name"] for entry in self.world.swarm.services.values()}
 
     def workstation(self) -> None:

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from metalswarm.actions import Verb
 from tests.simulator.steps import Operator, started
 
 
@@ -71,3 +72,26 @@ def test_an_update_that_fails_while_it_removes_a_host_keeps_the_consent(operator
     assert "MAY BE GIVEN UP" in operator.outcome.output
     do(operator, "up")
     assert "MAY BE GIVEN UP" not in operator.outcome.output
+
+
+def test_a_consent_stays_used_after_a_lost_state(operator):
+    entry = f"{operator.simulation.bound['shop_data']}/shop_data"
+    do(operator, "prune-volume a; abandon @a a; up; prune-volume a; workstation; lose-state")
+    for _ in range(2):
+        do(operator, "up")
+        assert not operator.outcome.ok
+        assert f"`limits.renew: [abandon/{entry}@2]`" in operator.advice
+    do(operator, "follow 1")
+    assert operator.outcome.ok, operator.outcome.output
+
+
+def test_a_lost_state_does_not_make_a_server_blank_again(operator):
+    operator.simulation.inventory.setdefault("defaults", {})["blank"] = True
+    do(operator, "image a; up; off n3; workstation; lose-state; up")
+    assert operator.outcome.ok, operator.outcome.output
+    assert not [action for action in operator.outcome.actions if action.verb is Verb.INSTALL]
+
+
+def test_a_new_consent_counts_after_a_lost_state(operator):
+    do(operator, "prune-volume a; abandon @a a; lose-state; up")
+    assert operator.outcome.ok, operator.outcome.output

@@ -52,17 +52,17 @@ def refuse_copied_seed(stack: str, seeds: Sequence[bytes], others: Sequence[Envi
 
 
 def refuse_unread(stack: str, reasons: Sequence[str]) -> None:
-    """Refuse a new stack that could not be compared with all others.
+    """Refuse a stack that could not be compared with all others.
 
     :raises PlanRefused: there is a reason.
     """
     if reasons:
         raise PlanRefused(
-            f"it is unknown whether the new stack {stack} has the seed or the former name of another stack, because "
-            "the other stacks cannot be read; nothing was changed",
+            f"it is unknown whether stack {stack} has the seed, the backups or the former name of another stack, "
+            "because the other stacks cannot be read; nothing was changed",
             seen="; ".join(reasons),
-            next_step=f"if its seed and its name were never used by another stack, run {_keep(stack)}. Otherwise "
-            "get access to the other stacks, or repair their states",
+            next_step=f"if no other stack has ever used its seed, its name or its URL for backups, run {_keep(stack)}. "
+            "Otherwise get access to the other stacks, or repair their states",
         )
 
 
@@ -82,6 +82,11 @@ def exposed_stacks(own: Environment, seeds: Sequence[bytes], in_use: int, other:
     is_exposed = any(map(other.traces.has, seeds[in_use - 1 : in_use]))
     exposes = any(map(other.traces.uses, seeds))
     return [own] * is_exposed + [other] * exposes
+
+
+def may_share_more(last: Fleet, new: Fleet) -> bool:
+    """Return True if an update brings a new seed or a new URL for backups. Other stacks check their own updates."""
+    return new.seed_number != last.seed_number or bool(_repositories(new).keys() - _repositories(last))
 
 
 def repairs_hosts(last: Fleet, new: Fleet) -> bool:
@@ -127,8 +132,8 @@ def shared_repositories(own: Environment, other: Environment) -> Iterator[str]:
 
     Keepers need no comparison: they are hosts in pools, and a host belongs to one stack.
     """
-    theirs = _repositories(other)
-    for url, cluster in _repositories(own).items():
+    theirs = _repositories(other.fleet)
+    for url, cluster in _repositories(own.fleet).items():
         if url in theirs:
             yield (
                 f"cluster {cluster} of stack {own.name} and cluster {theirs[url]} of stack {other.name} store their "
@@ -138,9 +143,9 @@ def shared_repositories(own: Environment, other: Environment) -> Iterator[str]:
             )
 
 
-def _repositories(environment: Environment) -> dict[str, str]:
+def _repositories(fleet: Fleet | None) -> dict[str, str]:
     """Return the name of a cluster by the URL of its volume backups."""
-    clusters = environment.fleet.clusters.values() if environment.fleet else ()
+    clusters = fleet.clusters.values() if fleet else ()
     return {
         cluster.backup.volumes.url.rstrip("/"): cluster.name
         for cluster in clusters

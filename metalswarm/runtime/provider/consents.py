@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from metalswarm.cluster.consents import Used, after_success, all_given, with_renewal, without_used
 from metalswarm.cluster.fleet_plan import FleetPlan
@@ -12,6 +12,9 @@ from metalswarm.cluster.stored_consents import pending_deletions, stored_consent
 from metalswarm.errors import MetalError, SettingsError
 from metalswarm.runtime.command.saved_state import read_state
 from metalswarm.settings.spec import Fleet
+
+if TYPE_CHECKING:
+    from metalswarm.context import Context
 
 __all__ = ["Consents"]
 
@@ -43,6 +46,24 @@ class Consents:
         if self._used is None:
             self._written, self._used = written, (_read(written.owner) if all_given(written) else None) or {}
         return without_used(written, self._used)
+
+    def recover(self, ctx: Context) -> Used:
+        """Take the used consents from the swarms before a stack's first update, which may follow a lost state."""
+        from metalswarm.machine.observe import is_off
+        from metalswarm.swarm.used_consents import read_used_consents
+
+        if self._written is None or not all_given(self._written):
+            return {}
+        managers = {name: host.bmc for name, host in ctx.fleet.hosts.items() if host.is_manager and not host.hold}
+        self._used = read_used_consents(ctx, [name for name, bmc in managers.items() if bmc and is_off(ctx, bmc)])
+        return self._used
+
+    def store(self, ctx: Context) -> None:
+        """Copy the used consents to the swarms, when an update has succeeded."""
+        from metalswarm.swarm.used_consents import store_used_consents
+
+        if self._is_planned and self._written:
+            store_used_consents(ctx, after_success(self._written, self._used or {}))
 
     def at_success(self, owner: str) -> dict[str, Any]:
         """Return the inputs of `UsedConsents`; none in a run without the plan."""

@@ -7,10 +7,11 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from metalswarm.compat.releases import RELEASE, newer_state_warning
-from metalswarm.errors import SettingsError
+from metalswarm.compat.releases import refuse_newer_state
+from metalswarm.errors import ClusterError, HostError, SettingsError
 from metalswarm.rollout.destroying import Destruction, refuse_unannounced
 from metalswarm.runtime.command import saved_state
+from metalswarm.runtime.command.cli_process import may_update
 from metalswarm.runtime.provider.partial import check_destroy
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.provider.stack_state import may_reinstall, read_resources
@@ -36,8 +37,7 @@ def _prepare(owner: str) -> None:
 
     ctx = process.ctx(owner)
     with suppress(SettingsError):  # the guards below decide about an unreadable state
-        if warning := newer_state_warning(saved_state.read_state(owner)):
-            process.say_once(RELEASE, warning)
+        refuse_newer_state(saved_state.read_state(owner), ctx.fleet.limits.downgrade)
     parts = check_destroy(owner)
     built = read_resources(owner, process.unsaved.earlier(owner).values())
     volumes = {cluster: read_known(ctx.fleet, cluster, Path.cwd()) for cluster in ctx.fleet.clusters}
@@ -60,7 +60,7 @@ def _prepare(owner: str) -> None:
 
 
 def look_at_clusters(owner: str) -> dict[str, Any]:
-    """Return the contents of the clusters that answer, by id."""
+    """Return the contents of the clusters that answer, by id. After an update, they also get its used consents."""
     process.load_clients("metalswarm.swarm.contents")
     from metalswarm.swarm.contents import observe_contents
 
@@ -68,4 +68,11 @@ def look_at_clusters(owner: str) -> dict[str, Any]:
     # Without the workers, a dead cluster delays the end of the run by seconds, not by minutes.
     managers = {name: replace(cluster, workers=()) for name, cluster in ctx.fleet.clusters.items()}
     found = observe_contents(replace(ctx, fleet=replace(ctx.fleet, clusters=managers)))
+    if may_update():
+        try:
+            process.consents.store(
+                replace(ctx, fleet=replace(ctx.fleet, clusters={id_: managers[id_] for id_ in found}))
+            )
+        except (ClusterError, HostError) as error:
+            process.warn(f"the used consents were not copied to the swarm: {error.brief}. The next update repeats it")
     return {name: encode(contents) for name, contents in found.items()}

@@ -13,6 +13,7 @@ from metalswarm.commands.environments.sharing import (
     KEEP_SEED,
     describe_shared_seed,
     exposed_stacks,
+    may_share_more,
     needs_keys,
     refuse_copied_seed,
     refuse_same_owner,
@@ -31,15 +32,16 @@ from metalswarm.settings.spec import Fleet
 lazy from metalswarm.commands.environments.stack_files import is_keeping_seed  # it loads pydantic
 
 _GUARD_SECONDS = 120
-# All that the comparison may add to each preview and update of a running stack.
+# All that the comparison may add to an update that cannot begin to share anything, or that must not wait.
 _RUNNING_SECONDS = 5
 
 
-def compare_with_other_stacks(last: Fleet, new: Fleet) -> None:
+def compare_with_other_stacks(last: Fleet, new: Fleet, *, was_compared: bool = True) -> None:
     """Refuse a stack that would start with the owner of another, or that shares a seed or backups with one.
 
     :param last: settings of the last update.
-    :raises PlanRefused: also if a new stack cannot be compared.
+    :param was_compared: False if that update was made by a release that did not refuse sharing.
+    :raises PlanRefused: also if a new stack, seed or URL cannot be compared.
     """
     if not RUN.stack:
         return  # only Metalswarm's provider server knows the stack's name
@@ -48,6 +50,13 @@ def compare_with_other_stacks(last: Fleet, new: Fleet) -> None:
     seeds = _seeds() if needs_keys(new) else ()
     if not last.owner or (needs_keys(new) and not needs_keys(last)):
         others = _guard(own, seeds, keeps_seed=keeps_seed)
+    elif (
+        needs_keys(new)
+        and not (keeps_seed or repairs_hosts(last, new))
+        and (not was_compared or may_share_more(last, new))
+    ):
+        others, unread = _read_all(own.name)
+        refuse_unread(own.name, unread)
     else:
         others = _read_quickly(own.name)
     refusals: list[str] = []
@@ -68,11 +77,7 @@ def compare_with_other_stacks(last: Fleet, new: Fleet) -> None:
 
 def _guard(own: Environment, seeds: Sequence[bytes], *, keeps_seed: bool) -> list[Environment]:
     """Check a stack before its first update, or before its first Docker host. Return the other stacks."""
-    try:
-        others = _read(own.name, _GUARD_SECONDS)
-        unread = [f"{other.name}: {other.unreadable}" for other in others if other.unreadable]
-    except SettingsError as error:
-        others, unread = [], [error.problems[0]]
+    others, unread = _read_all(own.name)
     if not (others or unread) or _has_keys(own):
         return others
     refuse_same_owner(own.name, own.owner, others)
@@ -80,6 +85,15 @@ def _guard(own: Environment, seeds: Sequence[bytes], *, keeps_seed: bool) -> lis
         refuse_copied_seed(own.name, seeds, others)
         refuse_unread(own.name, unread)
     return others
+
+
+def _read_all(stack: str) -> tuple[list[Environment], list[str]]:
+    """Return the other stacks, and the reasons why some cannot be read."""
+    try:
+        others = _read(stack, _GUARD_SECONDS)
+    except SettingsError as error:
+        return [], [error.problems[0]]
+    return others, [f"{other.name}: {other.unreadable}" for other in others if other.unreadable]
 
 
 def _has_keys(own: Environment) -> bool:

@@ -35,10 +35,12 @@ class _Mistake:
         (problems.harms if self.is_certain else problems).add(path, self.what, self.allowed, value=value)
 
 
-def network_warnings(intent: Intent, fleet: Fleet, harms: Problems) -> list[str]:
-    """Return the warnings for settings without problems, and add the certain mistakes to `harms`."""
+def network_warnings(intent: Intent, fleet: Fleet) -> list[str]:
+    """Return the warnings for settings without problems.
+
+    :raises SettingsError: a mistake is certain.
+    """
     found = Problems()
-    found.harms = harms
     made = {
         name: list(parts_of(("pools", name, "network"), pool.network))
         for name, pool in intent.pools.items()
@@ -64,7 +66,8 @@ def network_warnings(intent: Intent, fleet: Fleet, harms: Problems) -> list[str]
             if pool.network or any(part.name == interface for several in made.values() for part in several):
                 for mistake in _of_interface(interface, name, pool.network or HostNetworkModel(), parts):
                     mistake.add_to(found, where, interface)
-    _refuse_missing_dns(intent, fleet, harms)
+    _refuse_missing_dns(intent, fleet, found.harms)
+    found.harms.raise_if_any()
     return found.lines
 
 

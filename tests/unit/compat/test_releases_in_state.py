@@ -5,7 +5,11 @@ from __future__ import annotations
 import pytest
 
 from metalswarm.compat import releases
-from metalswarm.project.stack import Stack
+from metalswarm.errors import PlanRefused
+from metalswarm.project.stack import Stack, open_context
+from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.wait import Run
+from tests.unit.small_fleet import document, small_fleet
 
 
 @pytest.mark.parametrize(
@@ -49,9 +53,18 @@ def test_a_consent_covers_one_downgrade(monkeypatch, written, running, said):
     assert refusal.endswith(said) if said else not refusal
 
 
-def test_a_command_warns_once_when_it_reads_the_state(monkeypatch, tmp_path, capsys):
+def test_a_command_that_writes_needs_the_consent_and_the_others_only_warn(monkeypatch, tmp_path, capsys):
     plan = {"type": "pulumi-python:dynamic/metalswarm:FleetPlan", "inputs": {"release": "98.0.0"}}
     monkeypatch.setattr(Stack, "_ask", lambda *_: {"deployment": {"resources": [plan]}})
-    for _ in range(2):
-        Stack("dev", tmp_path).state()
-    assert capsys.readouterr().err.count("warning: Metalswarm 98.0.0 made the last update") == 1
+    consent = f"98.0.0 to {releases.this_release()}"
+
+    def run_command(limits, *, writes):
+        fleet = small_fleet(tmp_path, document() | {"limits": limits})
+        with open_context(fleet, Credentials.from_config({}), Run(), Stack("dev", tmp_path), writes=writes):
+            return capsys.readouterr().err
+
+    assert "warning: Metalswarm 98.0.0 made the last update" in run_command({}, writes=False)
+    with pytest.raises(PlanRefused) as refused:
+        run_command({}, writes=True)
+    assert f"`limits.downgrade: {consent}`" in refused.value.next_step
+    assert not run_command({"downgrade": consent}, writes=True)

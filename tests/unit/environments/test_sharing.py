@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import json
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -22,6 +23,7 @@ from metalswarm.pki.seed_traces import SeedTraces
 from metalswarm.runtime.provider import other_stacks
 from metalswarm.settings.secrets.seeds import rotation_number
 from metalswarm.settings.sections.swarm import Identity
+from metalswarm.settings.sections.volume_backups import VolumeBackups
 from tests.unit.small_fleet import document, small_fleet, write_inventory
 
 A, B, C = (bytes([number]) * 32 for number in (1, 2, 3))
@@ -116,13 +118,17 @@ def update_beside_staging(tmp_path, monkeypatch):
     monkeypatch.setattr(other_stacks, "RUN", SimpleNamespace(stack="prod"))
     monkeypatch.setattr(other_stacks, "_read_quickly", lambda stack: [running("staging", A)])
 
-    def update(seeds=(A,), keep="", edit=lambda fleet: fleet) -> str:
+    def update(seeds=(A,), keep="", edit=lambda fleet: fleet, *, unreadable="", was_compared=True) -> str:
+        staging = replace(running("staging", A), unreadable=unreadable)
+        monkeypatch.setattr(other_stacks, "_read", lambda stack, seconds: [staging])
         config, say = {KEEP_SEED: keep}, lambda subject, line: warnings.append(line)
         monkeypatch.setattr(
             other_stacks, "process", SimpleNamespace(setting=config.get, seeds=lambda: seeds, say_once=say)
         )
         last = small_fleet(tmp_path, document())
-        other_stacks.compare_with_other_stacks(last, replace(edit(last), seed_number=len(seeds)))
+        other_stacks.compare_with_other_stacks(
+            last, replace(edit(last), seed_number=len(seeds)), was_compared=was_compared
+        )
         return "\n".join(warnings)
 
     return update
@@ -157,3 +163,21 @@ def test_either_stack_may_share_the_seed_on_purpose(update_beside_staging, tmp_p
         update_beside_staging()
     file.write_text(yaml.safe_dump({"config": {KEEP_SEED: "staging"}}))
     assert "rotate the seed of prod" in update_beside_staging()
+
+
+def with_url(fleet):
+    blue = fleet.clusters["blue"]
+    backup = replace(blue.backup, volumes=VolumeBackups(to=("rest:https://backups.example.net/shop",)))
+    return replace(fleet, clusters={"blue": replace(blue, backup=backup)})
+
+
+@pytest.mark.parametrize("change", [{"seeds": (A, B)}, {"edit": with_url}, {"was_compared": False}])
+def test_an_update_that_may_begin_to_share_needs_all_other_stacks(update_beside_staging, change) -> None:
+    update = partial(update_beside_staging, **{"seeds": (B,), "unreadable": "access denied", **change})
+    with pytest.raises(PlanRefused, match="staging: access denied"):
+        update()
+    assert not update(keep="prod")
+
+
+def test_an_unreadable_stack_blocks_no_other_update(update_beside_staging) -> None:
+    assert not update_beside_staging(seeds=(B,), unreadable="access denied")

@@ -51,9 +51,10 @@ def test_a_failed_backup_stops_every_deletion(act) -> None:
     backup.assert_called_once()
 
 
-def test_an_older_release_warns_before_it_destroys(act, told, monkeypatch) -> None:
+def test_an_older_release_destroys_nothing(act, monkeypatch) -> None:
     plan = {"type": f"{OURS}FleetPlan", "inputs": {"release": "99.0.0"}}
     monkeypatch.setattr(saved_state, "_export", lambda owner: {"deployment": {"resources": [plan]}})
-    act("metalswarm.commands.cluster_backup.backup.back_up_destroyed", ["blue: backup"])
-    destroying.prepare_destroy(OWNER)
-    assert told.warnings[0].startswith("Metalswarm 99.0.0 made the last update")
+    backup = act("metalswarm.commands.cluster_backup.backup.back_up_destroyed", [])
+    with pytest.raises(PlanRefused, match=r"Metalswarm 99\.0\.0 made the last update"):
+        destroying.prepare_destroy(OWNER)
+    assert not backup.called

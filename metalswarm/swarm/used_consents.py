@@ -1,0 +1,54 @@
+"""A copy of the used consents in a label of each swarm, which outlasts the loss of the stack's state."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+
+from metalswarm.cluster.consents import Used
+from metalswarm.context import Context
+from metalswarm.docker.api import DockerApi
+from metalswarm.swarm.labels import Changes, Labels, change_labels
+from metalswarm.swarm.managers import ReachableManagers
+from metalswarm.wait import LOOK_SECONDS
+
+__all__ = ["read_used_consents", "store_used_consents"]
+
+_LABEL = "metalswarm.used-consents"
+
+
+def store_used_consents(ctx: Context, used: Used) -> None:
+    """Store them in each swarm that answers. The others get them at the next update."""
+    text = json.dumps({ctx.fleet.owner: used}, sort_keys=True) if used else None
+
+    def changes(present: Labels) -> Changes:
+        return {} if present.get(_LABEL) == text else {_LABEL: text}
+
+    for cluster in ctx.fleet.clusters.values():
+        with _manager(ctx, cluster.id, cluster.managers) as api:
+            if api:
+                change_labels(api, changes, ctx.run.deadline(LOOK_SECONDS))
+
+
+def read_used_consents(ctx: Context, off: Collection[str]) -> dict[str, int]:
+    """Return the consents that this stack has used up, as far as a swarm answers.
+
+    :param off: managers that need not be waited for.
+    """
+    used: dict[str, int] = {}
+    for cluster in ctx.fleet.clusters.values():
+        with _manager(ctx, cluster.id, [name for name in cluster.managers if name not in off]) as api:
+            labels = (api and api.swarm()["Spec"].get("Labels")) or {}
+        for name, number in json.loads(labels.get(_LABEL, "{}")).get(ctx.fleet.owner, {}).items():
+            used[name] = max(number, used.get(name, 0))
+    return used
+
+
+@contextmanager
+def _manager(ctx: Context, cluster: str, hosts: Collection[str]) -> Iterator[DockerApi | None]:
+    """Ask only these hosts, because each silent one takes seconds."""
+    clusters = {cluster: replace(ctx.fleet.clusters[cluster], managers=tuple(hosts), workers=())}
+    with ReachableManagers(replace(ctx, fleet=replace(ctx.fleet, clusters=clusters)), cluster).open(None) as found:
+        yield found[0] if found else None
