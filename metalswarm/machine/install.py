@@ -16,7 +16,7 @@ from metalswarm.machine.media import check_medium, medium_service, removal_advic
 from metalswarm.machine.over_ssh import SshInstall, is_over_ssh
 from metalswarm.machine.reports import await_report
 from metalswarm.machine.spec import MachineSpec
-from metalswarm.netboot.armed import Report, arm_task, forget_task, has_task, has_task_of, read_reports
+from metalswarm.netboot.armed import Report, arm_task, forget_task, has_task, has_task_of, keep_task, read_reports
 from metalswarm.netboot.boot_host import ensure_service, keep_serving
 from metalswarm.netboot.seed import answers, network_config, user_data
 from metalswarm.netboot.task import Event, InstallTask
@@ -131,8 +131,8 @@ def _with_identity(ctx: Context, address: BmcAddress, task: InstallTask) -> Inst
         if not stored:
             task = _identified_by_mac(ctx, task, bmc)
     if address.protocol is BmcProtocol.AUTO and not isinstance(bmc, HasMailbox):
-        # Over Redfish, MACs are enough: a server may have no access to its own BMC.
-        return replace(task, secret=secret, secret_optional=bool(task.macs))
+        # After a lost answer, the machine may read a secret that its BMC has not confirmed.
+        return replace(task, secret=secret, secret_optional=not stored)
     return replace(task, secret=secret) if stored else task
 
 
@@ -233,6 +233,7 @@ def await_install(ctx: Context, spec: MachineSpec) -> Installed:
 
     try:
         boot, what = _service(ctx, spec), "its system is installed"
+        keep_task(ctx, boot, spec.host)
         return await_report(ctx, boot, spec.host, what, judge, bmc=spec.bmc, macs=spec.macs, access=spec.access)
     finally:
         if may_last:
@@ -274,12 +275,18 @@ def is_armed(ctx: Context, spec: MachineSpec) -> bool:
 
 
 def is_dropped(ctx: Context, spec: MachineSpec) -> bool:
-    """Return True if the boot service no longer has the host's armed task: it is new, or the machine never came."""
+    """Return True if the boot service no longer has the host's armed task: it is new, or the machine never came.
+
+    Otherwise this run takes the task over.
+    """
     if spec.install is None:
         return False
     boot = _service(ctx, spec)
     keep_serving(ctx, boot)
-    return not has_task(ctx, boot, spec.host) and not is_installed(ctx, spec)
+    if not has_task(ctx, boot, spec.host):
+        return not is_installed(ctx, spec)
+    keep_task(ctx, boot, spec.host)
+    return False
 
 
 def is_underway(ctx: Context, spec: MachineSpec) -> bool:

@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import json
+import subprocess
+import threading
 import time
 from collections.abc import Collection
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, replace
 
 from metalswarm.context import Context
+from metalswarm.errors import MetalError
 from metalswarm.netboot.boot_host import TELL_DNSMASQ, run_script
 from metalswarm.netboot.progress import BootSigns
 from metalswarm.netboot.server.dhcp import DhcpRequest
 from metalswarm.netboot.server.dnsmasq import known_hosts
-from metalswarm.netboot.task import ARMED_SECONDS, Event, InstallTask
+from metalswarm.netboot.task import ARMED_SECONDS, LEASE_SECONDS, Event, InstallTask
 from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.sections.installation import BootMethod, BootSpec, Dhcp
 from metalswarm.wait import LOOK_SECONDS
@@ -23,6 +27,7 @@ __all__ = [
     "forget_task",
     "has_task",
     "has_task_of",
+    "keep_task",
     "make_medium",
     "read_reports",
     "read_requests",
@@ -33,13 +38,15 @@ __all__ = [
 _MEDIUM_SECONDS = 600.0  # those of all hosts may be built at once
 
 # Standard input: the task. Arguments: folder of the service, host, lines for dnsmasq, first line of the log, MACs and
-# address of the machine. An earlier name of the machine would win, for dnsmasq and for the service.
+# address of the machine, and whether it has a lease. An earlier name of the machine would win, for dnsmasq and for the
+# service.
 _ARM = f"""
 cd "$1"
 [ ! "$5" ] || grep -lwF -e "$5" machines/* 2>/dev/null | while read -r other; do
-    [ "$other" = "machines/$2" ] || rm -f "$other" "tasks/${{other#machines/}}.json"
+    [ "$other" = "machines/$2" ] || rm -f "$other" "tasks/${{other#machines/}}".json "tasks/${{other#machines/}}".lease
 done
 rm -rf "media/$2"
+if [ "$6" ]; then touch "tasks/$2.lease"; else rm -f "tasks/$2.lease"; fi
 printf '%s\\n' "$4" >"logs/$2"
 printf '%s' "$3" >"machines/$2"
 (umask 077 && cat >"tasks/$2.new")
@@ -49,7 +56,7 @@ mv "tasks/$2.new" "tasks/$2.json"
 
 _FORGET = f"""
 cd "$1" 2>/dev/null || exit 0
-rm -rf "tasks/$2.json" "media/$2"
+rm -rf "tasks/$2.json" "tasks/$2.lease" "media/$2"
 [ "$3" ] || grep -qF '*' "machines/$2" 2>/dev/null || exit 0
 rm -f "machines/$2"
 {TELL_DNSMASQ}
@@ -67,14 +74,45 @@ grep -qsF '"{Event.STARTED}"' "logs/$2" || touch -c -t 200001010000 "tasks/$2.js
 _HAS_TASK = f"""
 cd "$1" 2>/dev/null && test -e "tasks/$2.json" || exit 0
 [ ! "$3" ] || [ "tasks/$2.json" -nt serving ] || tail -n 1 "logs/$2" | grep -qF '"erasing"' || exit 0
-find "tasks/$2.json" -mmin -{ARMED_SECONDS / 60:.0f} | grep -q . ||
+find "tasks/$2.json" -mmin -{ARMED_SECONDS / 60:.0f} | grep -q . &&
+    ! find tasks -name "$2.lease" ! -newermt '{LEASE_SECONDS:.0f} seconds ago' | grep -q . ||
     grep -qF -e '"{Event.STARTED}"' -e '"{Event.FAILED}"' "logs/$2" || exit 0
 echo yes
 """
 
+_RENEW = 'cd "$1" 2>/dev/null || exit 0; shift; for host; do touch -c "tasks/$host.lease"; done'
+
+
+class _Leases:
+    """The hosts that this run waits for. Once it has ended or was killed, no restart can begin their installation."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._hosts: dict[BootSpec, frozenset[str]] = {}
+        self._ended = threading.Event()
+
+    def hold(self, ctx: Context, boot: BootSpec, host: str) -> None:
+        with self._lock:
+            held = self._hosts.get(boot, frozenset())
+            self._hosts[boot] = held | {host}
+        if not held:
+            quiet = ctx.with_run(replace(ctx.run, progress=lambda line: None))
+            threading.Thread(target=self._renew, args=(quiet, boot), name="leases", daemon=True).start()
+
+    def _renew(self, ctx: Context, boot: BootSpec) -> None:
+        while not self._ended.wait(LEASE_SECONDS / 6):
+            # The operations that wait for the machines report a boot host that does not answer.
+            with suppress(MetalError, subprocess.TimeoutExpired):
+                run_script(ctx, boot, _RENEW, *self._hosts[boot], timeout=LOOK_SECONDS, login_seconds=LOOK_SECONDS)
+
+    def close(self) -> None:
+        self._ended.set()
+
 
 def arm_task(ctx: Context, boot: BootSpec, task: InstallTask, address: str) -> None:
-    """Let the prepared boot service install a machine, once.
+    """Let the prepared boot service install a machine, once. It must begin before this run ends.
+
+    A RAM system that was started over SSH waits for the next run instead, because its old system no longer runs.
 
     :param address: of the machine.
     """
@@ -83,7 +121,16 @@ def arm_task(ctx: Context, boot: BootSpec, task: InstallTask, address: str) -> N
     awaited = "the RAM system" if boot.method is not BootMethod.PXE else f"a network boot of {machine}"
     first = json.dumps({"time": round(time.time(), 1), "event": Event.ARMED, "text": f"waits for {awaited}"})
     own = "\n".join([*task.macs, *([address] if address else [])])
-    run_script(ctx, boot, _ARM, task.host, known, first, own, stdin=json.dumps(encode(task)).encode())
+    lease = "" if boot.method is BootMethod.SSH else "lease"
+    run_script(ctx, boot, _ARM, task.host, known, first, own, lease, stdin=json.dumps(encode(task)).encode())
+    if lease:
+        ctx.shared(_Leases).hold(ctx, boot, task.host)
+
+
+def keep_task(ctx: Context, boot: BootSpec, host: str) -> None:
+    """Let a machine begin its task during this run, also if an earlier run has armed it."""
+    run_script(ctx, boot, _RENEW, host)
+    ctx.shared(_Leases).hold(ctx, boot, host)
 
 
 def forget_task(ctx: Context, boot: BootSpec, host: str, *, leaves: bool = False) -> None:

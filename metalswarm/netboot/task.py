@@ -9,13 +9,16 @@ from metalswarm.settings.sections.installation import System
 from metalswarm.settings.sections.layout import NetworkSpec, StorageSpec
 from metalswarm.settings.sections.requirements import DiskSpec
 
-__all__ = ["ARMED_SECONDS", "MEDIUM_PREFIX", "PORT", "TEST_MEDIUM", "Event", "InstallTask"]
+__all__ = ["ARMED_SECONDS", "LEASE_SECONDS", "MEDIUM_PREFIX", "PORT", "TEST_MEDIUM", "Event", "InstallTask"]
 
 PORT = 8067
 """TCP port of scripts and images."""
 
 ARMED_SECONDS = 3600.0
 """Seconds in which a machine must begin its task. A forgotten one must not erase it at some later network boot."""
+
+LEASE_SECONDS = 60.0
+"""Seconds for which a machine can still begin its task after the run that waits for it has ended."""
 
 MEDIUM_PREFIX = "metalswarm-"
 """Begins the file name of each virtual CD."""

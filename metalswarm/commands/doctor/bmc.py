@@ -140,7 +140,7 @@ def bmc_findings(machine: Machine, seen: BmcStatus | None) -> Iterator[Finding]:
     yield from _session_findings(seen)
     yield from _channel_findings(machine, seen)
     yield from _answer_findings(seen)
-    yield from _mailbox_findings(machine, seen)
+    yield from _mailbox_findings(seen)
 
 
 def _session_findings(seen: BmcStatus) -> Iterator[Finding]:
@@ -242,17 +242,7 @@ def _answer_findings(seen: BmcStatus) -> Iterator[Finding]:
         yield Finding("boot", "no-virtual-cd", seen.media_trouble.what, seen.media_trouble.next_step)
 
 
-def _mailbox_findings(machine: Machine, seen: BmcStatus) -> Iterator[Finding]:
-    if seen.mailbox and seen.protocol != _IPMI and machine.has_macs:
-        yield Finding(
-            "boot",
-            "mailbox-optional",
-            "with `protocol: auto` and `macs`, an installation also accepts a machine that has this server's MAC, "
-            "serial number and UUID, but not the secret in its BMC",
-            f"remove `hosts.{machine.host}.macs` from the inventory, which makes the secret required. If nobody else "
-            "can reach the provisioning network, run `metalswarm doctor --ignore mailbox-optional`",
-            warning=True,
-        )
+def _mailbox_findings(seen: BmcStatus) -> Iterator[Finding]:
     if seen.mailbox is False:
         yield Finding(
             "boot",

@@ -383,7 +383,6 @@ def _machine(ctx: Context, facts: HostFacts) -> Machine:
         bmc=facts.bmc.address if facts.bmc else "",
         untouched=untouched,
         clock_bound=ctx.fleet.ready.clock_skew,
-        has_macs=bool(facts.macs),
     )
 
 

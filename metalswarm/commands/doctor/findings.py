@@ -54,7 +54,6 @@ CODES = frozenset(
         "hardware-warning",
         "ip-forwarding",
         "login-slow",
-        "mailbox-optional",
         "no-authentication",
         "no-boot",
         "no-firmware",

@@ -189,7 +189,6 @@ class Machine:
     bmc: str = ""
     untouched: str = ""
     clock_bound: float = field(default=5.0)
-    has_macs: bool = False
 
 
 CHECKS = (

@@ -1,5 +1,5 @@
-# Reports what the hardware needs of a system: the firmware mode, microcode, the sector sizes, the drivers of disks and
-# network cards with those of their controllers and buses, and the firmware files that drivers have loaded.
+# Reports what the hardware needs of a system: the firmware mode, the certificates of Secure Boot, microcode, the sector
+# sizes, the drivers of disks and network cards with those of their controllers and buses, and the loaded firmware files.
 # Arguments, for tests: another folder than /sys, a file with the kernel's messages, and one like /proc/cpuinfo.
 sys=${1:-/sys} cpu=${3:-/proc/cpuinfo}
 
@@ -14,6 +14,10 @@ list_drivers() { # NAME DEVICE: a line for the device and for each one above it,
 
 echo "kernel=$(uname -r)"
 if [ -e "$sys/firmware/efi" ]; then echo firmware_mode=uefi; else echo firmware_mode=bios; fi
+variables=$sys/firmware/efi/efivars
+if [ "$(cat "$variables"/SecureBoot-8be4df61-* 2>/dev/null | od -An -tu1 | awk '{ print $5 }')" = 1 ]; then
+    echo "secure_boot=$(cat "$variables"/db-d719b2cb-* | base64 | tr -d '\n')"
+fi
 grep -qw avx2 "$cpu" || echo cpu_lacks=avx2
 grep -qw hypervisor "$cpu" || sed -n 's/^vendor_id.*: /microcode=/p' "$cpu" | sort -u
 for path in "$sys"/class/net/*; do

@@ -142,6 +142,7 @@ run_task() {
 }
 
 load_drivers
+[ ! -d /sys/firmware/efi ] || { modprobe -q efivarfs; mount -t efivarfs efivarfs /sys/firmware/efi/efivars; }
 ip link set lo up
 new_nonce
 . /steps/link.sh

@@ -11,9 +11,11 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+from metalswarm.netboot.server.secure_boot import read_signers
+
 __all__ = ["FORMAT", "DiskImage", "Drivers", "Release", "parse_drivers", "read_drivers", "read_image"]
 
-FORMAT = 3
+FORMAT = 4
 
 _SECTOR = 512
 _BOOT_CODE = 440
@@ -67,6 +69,7 @@ class DiskImage:
     :ivar kernel: release of the kernel that boots, as `uname -r` shows it; empty if it is not known.
     :ivar root_block: block size of the root file system.
     :ivar efi_loader: its EFI system partition has the loader that a boot entry starts.
+    :ivar signers: names in the signatures of that loader.
     """
 
     size: int
@@ -85,6 +88,7 @@ class DiskImage:
     kernel: str = ""
     root_block: int = 4096
     efi_loader: bool = True
+    signers: tuple[str, ...] = ()
 
 
 def read_image(disk: Path, apt: Path) -> DiskImage:
@@ -107,7 +111,7 @@ def read_image(disk: Path, apt: Path) -> DiskImage:
     kernel = _newest_kernel(files, place) if place else ""
     names = [table["id"].removeprefix("0x"), *(name for each in partitions for name in _names(disk, each, table["id"]))]
     esp = next((each for each in partitions if each["type"].lower() in _ESP), None)
-    loader = esp and f"(loop0,{_number(esp)})/efi/boot/bootx64.efi"
+    loader = files.read(f"(loop0,{_number(esp)})/efi/boot/bootx64.efi") if esp else b""
     file_system = _probe(disk, root) if root else ""
     block = re.search(r"^BLOCK_SIZE=(\d+)$", file_system, re.MULTILINE)
     return DiskImage(
@@ -126,7 +130,8 @@ def read_image(disk: Path, apt: Path) -> DiskImage:
         format=FORMAT,
         kernel=kernel,
         root_block=int(block[1]) if block else 0,
-        efi_loader=bool(loader and files.read(loader)),
+        efi_loader=bool(loader),
+        signers=read_signers(loader),
     )
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
@@ -44,6 +45,7 @@ class Machine:
     :ivar sectors: logical sector size of each disk, by its name.
     :ivar off: names of the cards that are not switched on. Some drivers load their firmware only then.
     :ivar kernel: release of the RAM system's kernel.
+    :ivar secure_boot: the firmware's variable `db`; None if Secure Boot is off.
     """
 
     serial: str
@@ -62,6 +64,7 @@ class Machine:
     sectors: Mapping[str, int] = field(default_factory=dict)
     off: tuple[str, ...] = ()
     kernel: str = ""
+    secure_boot: bytes | None = None
 
 
 def parse_machine(text: str, booted: str = "") -> Machine:
@@ -97,6 +100,8 @@ def parse_machine(text: str, booted: str = "") -> Machine:
         sectors={name: int(size) for name, _, size in sectors if size.isdigit()},
         off=tuple(found.get("off", ())),
         kernel="".join(found.get("kernel", ())[:1]),
+        # The file of a variable begins with its attributes.
+        secure_boot=next((base64.b64decode(value)[4:] for value in found.get("secure_boot", ())), None),
     )
 
 

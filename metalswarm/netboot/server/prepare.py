@@ -33,6 +33,7 @@ from metalswarm.netboot.server.packages import (
     fetch_packages,
     microcode_file,
 )
+from metalswarm.netboot.server.secure_boot import refuse_untrusted
 from metalswarm.netboot.server.signed import fetch_signed_loaders
 from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.sections.installation import Installer, System
@@ -48,6 +49,7 @@ _PACKAGES = (
     "grub-common",
     "iproute2",
     "kmod",
+    "openssl",
     "qemu-utils",
     "xz-utils",
     "zstd",
@@ -219,7 +221,7 @@ def system_files(
     :param say: called before packages are fetched.
     :param warn: called if the system will lack an optional package.
     :param layout: the machine has `storage`.
-    :raises SystemExit: a download failed.
+    :raises SystemExit: a download failed, or the machine's firmware would not start the image.
     """
     here, image, names = folder / system.folder, None, ["kernel", "initrd"]
     with _fetching:
@@ -228,6 +230,8 @@ def system_files(
                 _refresh(here / name, f"{system.url}/{path}")
         elif (here / _FACTS).exists():
             image, names = _read_facts(here), ["disk.zst"]
+            if machine.secure_boot is not None and image.efi_loader:
+                refuse_untrusted(image.signers, machine.secure_boot)
             if missing := ", ".join(lacks(image.drivers, machine.drivers, machine.firmware)):
                 say(f"the boot host fetches what the image lacks: {missing}")
                 try:

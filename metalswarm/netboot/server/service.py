@@ -3,6 +3,7 @@
 `python3 boot.pyz serve FOLDER [--until-eof]` serves the network that FOLDER/service.json describes:
 
     FOLDER/tasks/HOST.json   InstallTask, written when an installation is armed
+    FOLDER/tasks/HOST.lease  touched while a run waits for the machine; not for an installation over SSH
     FOLDER/machines/HOST     lines for dnsmasq that make the machine known; FOLDER/known has all of them
     FOLDER/logs/HOST         reports of the installation, a JSON object in each line
     FOLDER/hardware/HOST     what the RAM system has found
@@ -53,7 +54,7 @@ from metalswarm.netboot.server.dnsmasq import SHIM, configuration, find_address
 from metalswarm.netboot.server.medium import send_medium
 from metalswarm.netboot.server.prepare import system_files
 from metalswarm.netboot.server.rehearsal import Rehearsal, rehearse
-from metalswarm.netboot.task import ARMED_SECONDS, PORT, TEST_MEDIUM, Event, InstallTask
+from metalswarm.netboot.task import ARMED_SECONDS, LEASE_SECONDS, PORT, TEST_MEDIUM, Event, InstallTask
 from metalswarm.settings.codec import decode
 from metalswarm.settings.sections.installation import BootMethod, BootSpec
 
@@ -112,8 +113,9 @@ class _Tasks:
 
     def _is_late(self, task: InstallTask) -> bool:
         """Return True if the machine may no longer begin the task."""
-        armed = self._folder / "tasks" / f"{task.host}.json"
-        return armed.exists() and time.time() - armed.stat().st_mtime > ARMED_SECONDS
+        limits = {f"{task.host}.json": ARMED_SECONDS, f"{task.host}.lease": LEASE_SECONDS}
+        files = ((self._folder / "tasks" / name, seconds) for name, seconds in limits.items())
+        return any(file.exists() and time.time() - file.stat().st_mtime > seconds for file, seconds in files)
 
     def proven(self, mac: str, text: str, proof: str) -> InstallTask | None:
         """Find the task whose machine has written the text."""
@@ -265,7 +267,10 @@ class _Handler(_BmcHandler):
         tasks = self.server.tasks
         found = tasks.of(mac)
         who = f"the machine at {self.client_address[0]} with the MAC {mac}"
-        why = f"{who} cannot read the secret that was left in its BMC; nothing was changed"
+        why = (
+            f"{who} cannot read the secret that was left in its BMC; nothing was changed. Next: enable the BMC's "
+            "system interface (KCS). If it has Redfish, `bmc.protocol: redfish` identifies the server by its MAC"
+        )
         for task in found:
             if task.macs and not tasks.has(task, Event.FAILED):
                 tasks.note(task, Event.FAILED, why)

@@ -193,15 +193,13 @@ def test_auto_takes_the_mailbox_from_ipmi_beside_redfish(ctx, service, redfish, 
 
 
 @pytest.mark.parametrize(
-    ("protocol", "macs", "optional"),
-    [(BmcProtocol.AUTO, (MAC,), True), (BmcProtocol.AUTO, (), False), (BmcProtocol.IPMI, (MAC,), False)],
+    ("protocol", "macs"), [(BmcProtocol.AUTO, (MAC,)), (BmcProtocol.AUTO, ()), (BmcProtocol.IPMI, (MAC,))]
 )
-def test_macs_are_enough_if_auto_finds_redfish(ctx, service, redfish, ipmi, certificate, protocol, macs, optional):
-    """Release 0.4 installed such a server, also if it could not read its BMC's mailbox."""
+def test_a_secret_that_the_bmc_has_stored_is_required(ctx, service, redfish, ipmi, certificate, protocol, macs):
     address = replace(auto(redfish(), ipmi, fingerprint=certificate.fingerprint), protocol=protocol)
     boot_installer(ctx, spec(bmc=address, install=DEBIAN, macs=macs))
     assert task_in(service)["secret"]
-    assert task_in(service).get("secret_optional", False) is optional
+    assert "secret_optional" not in task_in(service)
 
 
 @pytest.mark.parametrize("why", ["no IPMI", "two systems"])

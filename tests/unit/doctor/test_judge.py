@@ -209,10 +209,6 @@ def test_a_finding_that_was_said_not_to_count_is_shown_and_does_not_count() -> N
     assert [finding["ignored"] for finding in well.to_dict()["hosts"]["n1"]["findings"]] == [True] * 5
 
 
-@pytest.mark.parametrize(
-    ("protocol", "has_macs", "codes"),
-    [("redfish", True, ["mailbox-optional"]), ("redfish", False, []), ("ipmi", True, [])],
-)
-def test_an_optional_secret_is_a_warning(protocol: str, has_macs: bool, codes: list[str]) -> None:
-    found = judge(replace(N1, has_macs=has_macs), HostState(sight(protocol=protocol, auto=True, mailbox=True), SSH))
-    assert ([finding.code for finding in found.findings], found.good) == (codes, True)
+@pytest.mark.parametrize("protocol", ["redfish", "ipmi"])
+def test_a_working_mailbox_is_no_finding(protocol: str) -> None:
+    assert not judge(N1, HostState(sight(protocol=protocol, auto=True, mailbox=True), SSH)).findings

@@ -106,6 +106,10 @@ class Session:
 class Pools:
     bmcs: Machine
     fencing: Fencing = field(default_factory=Fencing)
+    made: dict[type, object] = field(default_factory=dict)
+
+    def shared(self, kind: type) -> object:
+        return self.made.setdefault(kind, kind())
 
 
 def spec(**changes: object) -> MachineSpec:

@@ -19,6 +19,8 @@ from pathlib import Path
 
 import pytest
 
+from metalswarm.context import Context
+from metalswarm.netboot import armed, boot_host
 from metalswarm.netboot.archive import boot_program
 from metalswarm.netboot.armed import _ARM
 from metalswarm.netboot.server import service
@@ -26,10 +28,14 @@ from metalswarm.netboot.server.answers import prove
 from metalswarm.netboot.server.dnsmasq import configuration, find_address, known_hosts
 from metalswarm.netboot.server.image import DiskImage
 from metalswarm.netboot.server.prepare import _check_disk, _published_digest, _unpacker
-from metalswarm.netboot.task import ARMED_SECONDS, InstallTask
+from metalswarm.netboot.task import ARMED_SECONDS, LEASE_SECONDS, InstallTask
+from metalswarm.settings.access import Access
 from metalswarm.settings.codec import encode
+from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.sections.installation import BootSpec, Dhcp, System
+from metalswarm.wait import Pending, Run, wait_until
 from tests.host_python import HOST_PYTHON
+from tests.unit.small_fleet import small_fleet
 
 MAC, OTHER = "52:54:00:00:00:01", "52:54:00:00:00:02"
 IMAGE = System("https://files/a.qcow2", "sha256:0")
@@ -183,6 +189,42 @@ def test_a_machine_that_comes_too_late_keeps_its_system(url: str, tmp_path: Path
     assert start(url, "a", "")[0] == 403
 
 
+def test_a_restart_erases_nothing_once_the_run_has_ended(url: str, tmp_path: Path, monkeypatch) -> None:
+    """The run's context is real, and its boot host is this directory."""
+    monkeypatch.setattr(boot_host, "_folder", lambda *_: str(tmp_path / "eth0"))
+    monkeypatch.setattr(boot_host, "_connect", lambda *_, **__: None)
+    monkeypatch.setattr(boot_host.os, "geteuid", lambda: 0)
+    (tmp_path / "eth0/machines").mkdir()
+    (tmp_path / "eth0/reserved").touch()
+    boot, lease = BootSpec("eth0", Access("boot", "127.0.0.1")), tmp_path / "eth0/tasks/n1.lease"
+    fleet, long_ago = small_fleet(tmp_path), (time.time() - 2 * LEASE_SECONDS,) * 2
+
+    def run() -> Context:
+        return Context.open(fleet, Credentials.from_config({}), Run(), folder=tmp_path)
+
+    with run() as ctx:
+        with monkeypatch.context() as quickly:
+            quickly.setattr(armed, "LEASE_SECONDS", 0.3)
+            armed.arm_task(ctx, boot, InstallTask("n1-1", "n1", (MAC,), IMAGE, serial="S1", secret=SECRET), "")
+            os.utime(lease, long_ago)
+            renewed = lambda: armed.has_task(ctx, boot, "n1") or Pending("expired")  # noqa: E731
+            wait_until("the run renews the lease", renewed, deadline=Run().deadline(30), interval=0.05)
+        assert "kernel" in request(url, "boot.ipxe")[1]
+        (renewal,) = (thread for thread in threading.enumerate() if thread.name == "leases")
+    renewal.join(30)
+    assert not renewal.is_alive()
+    os.utime(lease, long_ago)
+    assert "no installation is armed" in request(url, "boot.ipxe")[1]
+    assert start(url, "a")[0] == 403
+    with run() as ctx:
+        assert not armed.has_task(ctx, boot, "n1"), "so the next run arms it again"
+        armed.keep_task(ctx, boot, "n1")
+        assert start(url, "a")[0] == 200
+        os.utime(lease, long_ago)
+        assert armed.has_task(ctx, boot, "n1"), "an installation that has begun needs no run"
+        assert start(url, "a")[0] == 200
+
+
 def test_a_new_task_ends_those_of_the_machines_earlier_names(tmp_path: Path) -> None:
     for folder in ("machines", "tasks", "logs"):
         (tmp_path / folder).mkdir()
@@ -190,7 +232,7 @@ def test_a_new_task_ends_those_of_the_machines_earlier_names(tmp_path: Path) -> 
     for name, (mac, address) in others.items():
         (tmp_path / "machines" / name).write_text(known_hosts((mac,), address))
         (tmp_path / "tasks" / f"{name}.json").write_text("{}")
-    own = [str(tmp_path), "n1", known_hosts((MAC,), "10.0.0.11"), "{}", f"{MAC}\n10.0.0.11"]
+    own = [str(tmp_path), "n1", known_hosts((MAC,), "10.0.0.11"), "{}", f"{MAC}\n10.0.0.11", "lease"]
     (tmp_path / "reserved").write_text("10.0.0.1\n10.0.0.12\n")
     subprocess.run(["sh", "-euc", _ARM, "sh", *own], input=b"{}", check=True)
     assert {path.stem for path in (tmp_path / "tasks").iterdir()} == {"n1", "near"}
