@@ -57,9 +57,9 @@ p1 : start={root}, size={root_size}, type=4F68BCE3-E8CD-4DB1-96E7-FBCAF984B709, 
 """
 
 # An emulated processor does not speculate, so it needs no mitigations. With random addresses, the emulator would
-# translate each program anew at every start.
+# translate each program anew at every start. The lab's mirror lacks the package for AppArmor.
 _OPTIONS = (
-    "quiet mitigations=off norandmaps console=tty0 console=ttyS0,115200 "
+    "quiet mitigations=off norandmaps apparmor=0 console=tty0 console=ttyS0,115200 "
     f"systemd.default_device_timeout_sec={DEVICE_SECONDS} systemd.default_timeout_start_sec=600"
 )
 _FILES = {

@@ -198,10 +198,6 @@ def ensure_modules(ssh: Ssh, packages: Packages, deadline: Deadline) -> None:
         packages.install(_EXTRA, version, deadline, downgrade=False)
 
 
-_WITHOUT = {
-    "ca-certificates": "Docker cannot verify the certificates of public registries",
-    "apparmor": "containers run without an AppArmor profile",
-}
 # Docker's own test for AppArmor, except for its parser. Source: containerd, pkg/apparmor (hostSupports).
 _HAS_APPARMOR = "[ -d /sys/kernel/security/apparmor ] && grep -q Y /sys/module/apparmor/parameters/enabled"
 
@@ -209,12 +205,18 @@ _HAS_APPARMOR = "[ -d /sys/kernel/security/apparmor ] && grep -q Y /sys/module/a
 def ensure_recommended(ssh: Ssh, apt: Apt, deadline: Deadline) -> None:
     """Install the packages that Docker only recommends, and that a new engine looks for at its start.
 
-    Like apt, continue without a package that no source offers.
+    :raises HostError: NOT_READY: containers would run without an AppArmor profile, although the kernel has AppArmor.
     """
-    for name, consequence in _WITHOUT.items():
-        if apt.installed(name) or (name == "apparmor" and ssh.script(_HAS_APPARMOR, check=False).rc):
-            continue
-        if apt.available(name, deadline):
-            apt.ensure(name, "*", deadline, pin=False)
-        else:
-            deadline.run.progress(f"{ssh.access.host}: warning: no package source has {name}, so {consequence}")
+    if not apt.installed("apparmor") and not ssh.script(_HAS_APPARMOR, check=False).rc:
+        if not apt.available("apparmor", deadline):
+            raise HostError(
+                "no package source has apparmor, so containers would run without an AppArmor profile",
+                fault=HostFault.NOT_READY,
+                host=ssh.access.host,
+                next_step="add the package apparmor to the host's mirror. To run containers without a profile, boot "
+                "the host with the kernel parameter apparmor=0",
+            )
+        apt.ensure("apparmor", "*", deadline, pin=False)
+    # Without it, Docker refuses to pull from public registries. A site with only a mirror may not have it.
+    if not apt.installed("ca-certificates") and apt.available("ca-certificates", deadline):
+        apt.ensure("ca-certificates", "*", deadline, pin=False)

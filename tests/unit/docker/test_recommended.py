@@ -5,10 +5,11 @@ from types import SimpleNamespace
 import pytest
 
 from metalswarm.docker import package
+from metalswarm.errors import HostError
 from metalswarm.wait import Run
 from tests.unit.host.replay import Replay
 
-BOTH = ("ca-certificates", "apparmor")
+BOTH = ("apparmor", "ca-certificates")
 
 
 def ensure(folder, monkeypatch, *, enabled, present=(), offered=BOTH):
@@ -28,12 +29,16 @@ def ensure(folder, monkeypatch, *, enabled, present=(), offered=BOTH):
     return tuple(installed), told
 
 
-@pytest.mark.parametrize(("enabled", "installed"), [("Y", BOTH), ("N", BOTH[:1]), ("", BOTH[:1])])
+@pytest.mark.parametrize(("enabled", "installed"), [("Y", BOTH), ("N", BOTH[1:]), ("", BOTH[1:])])
 def test_apparmor_is_installed_only_if_the_kernel_has_it_enabled(tmp_path, monkeypatch, enabled, installed):
     assert ensure(tmp_path, monkeypatch, enabled=enabled) == (installed, [])
 
 
-def test_a_package_that_no_source_offers_is_named(tmp_path, monkeypatch):
-    installed, told = ensure(tmp_path, monkeypatch, enabled="Y", present=BOTH[:1], offered=())
-    assert not installed
-    assert told == ["n1: warning: no package source has apparmor, so containers run without an AppArmor profile"]
+def test_containers_do_not_run_unconfined_because_a_mirror_lacks_apparmor(tmp_path, monkeypatch):
+    with pytest.raises(HostError, match="no package source has apparmor") as refused:
+        ensure(tmp_path, monkeypatch, enabled="Y", offered=BOTH[1:])
+    assert "apparmor=0" in refused.value.next_step
+
+
+def test_a_kernel_without_apparmor_needs_neither_package(tmp_path, monkeypatch):
+    assert ensure(tmp_path, monkeypatch, enabled="N", offered=()) == ((), [])
