@@ -50,7 +50,7 @@ def adopt(
     known: Annotated[
         list[Path] | None, typer.Option("--inventory", help="Inventory file with BMCs and racks of these hosts.")
     ] = None,
-    consul_url: Annotated[str, typer.Option(help="Download URL of Consul, if Metalswarm installed it.")] = "",
+    consul_url: Annotated[str, typer.Option(help="Download URL of Consul, if the cluster uses a mirror.")] = "",
     manager_url: Annotated[str, typer.Option(help="Download URL of its container manager, if any.")] = "",
     root: Annotated[Path, typer.Option(help="The project's directory.")] = Path(),
 ) -> None:

@@ -17,16 +17,26 @@ from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.docker.config import TLS_DIRECTORY, has_tls, without_ours
 from metalswarm.errors import Cancelled, HostError, HostFault, MetalError
+from metalswarm.features.closed_ports import files as closed_ports
+from metalswarm.features.firewall import files as firewall
+from metalswarm.features.floating import files as floating
+from metalswarm.features.https import files as https
+from metalswarm.features.images.host import kept_images
+from metalswarm.features.notify import tick as notify
+from metalswarm.features.private_network import files as private_network
 from metalswarm.host.archive import stamp_of
 from metalswarm.host.facts import Facts, observe_facts
 from metalswarm.host.marker import Marker, read_marker
 from metalswarm.host.package_managers import packages_of
+from metalswarm.host.service import UNIT_FOLDER
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.access import Access
 from metalswarm.ssh.session import Ssh
 from metalswarm.stackengine.api import BINARY, CONFIG, parse_arguments
 from metalswarm.swarm.plan import LocalState, Role
+from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
 from metalswarm.swarm.state import Node, SwarmState, observe_local, observe_view
+from metalswarm.volumes.backups.backup_paths import SCRIPT as BACKUP_SCRIPT
 from metalswarm.wait import LOOK_SECONDS
 
 __all__ = [
@@ -118,6 +128,8 @@ class HostState:
     :ivar address: address at which it answered.
     :ivar host_key: `type base64` of its SSH host key.
     :ivar foreign_consul: a Consul agent runs that Metalswarm did not install.
+    :ivar keys: keys of the cluster's settings whose files are on the host.
+    :ivar kept_images: `docker.keep_images`; None if no timer removes images.
     """
 
     node: NodeState
@@ -133,6 +145,8 @@ class HostState:
     consul: ConsulState | None = None
     foreign_consul: bool = False
     manager: ContainerManagerState | None = None
+    keys: frozenset[str] = frozenset()
+    kept_images: int | None = None
 
 
 @dataclass(frozen=True)
@@ -140,10 +154,12 @@ class ClusterState:
     """A swarm with its hosts.
 
     :ivar hosts: managers first, then by name.
+    :ivar stacks: the Docker stacks that the stack of this run has deployed.
     """
 
     swarm: SwarmState
     hosts: tuple[HostState, ...]
+    stacks: frozenset[str] = frozenset()
 
 
 def see_consul(ssh: Ssh) -> ConsulState | None:
@@ -182,6 +198,14 @@ def _ours(ssh: Ssh, config: bytes) -> ConsulState:
 _PACKAGES = ("docker.io", "docker-ce", "moby-engine")
 _VIRTUAL = re.compile(r"docker|veth|br-|virbr|vxlan|cali|flannel|tun|tap")
 _SOCKET = "/etc/systemd/system/metalswarm-swarm-port.socket"
+_FILES_OF_KEYS = {
+    "backup": BACKUP_SCRIPT,
+    "firewall": firewall.PATH,
+    "floating": f"{UNIT_FOLDER}/{floating.UNIT}",
+    "https": https.SETTINGS,
+    "notify": notify.SETTINGS,
+    "private_network": private_network.RULES,
+}
 
 
 def see_host(ssh: Ssh, node: NodeState) -> HostState:
@@ -203,7 +227,16 @@ def see_host(ssh: Ssh, node: NodeState) -> HostState:
         consul=consul,
         foreign_consul=consul is None and runs_consul(ssh),
         manager=_manager(ssh),
+        keys=_keys(ssh),
+        kept_images=kept_images(ssh),
     )
+
+
+def _keys(ssh: Ssh) -> frozenset[str]:
+    rules, *contents = ssh.read_all(f"{closed_ports.HOME}/rules", *_FILES_OF_KEYS.values())
+    found = {key for key, content in zip(_FILES_OF_KEYS, contents, strict=True) if content is not None}
+    admits_others = re.search(rb"^(admin|trusted) ", rules or b"", re.MULTILINE)
+    return frozenset(found | {"closed_ports"} if admits_others else found)
 
 
 def _engine(ssh: Ssh, facts: Facts) -> EngineState:
@@ -280,10 +313,12 @@ def observe_swarm(ctx: Context, manager: Access) -> ClusterState:
             )
         swarm = SwarmState.of(api.swarm())
         view = observe_view(api)
+        labels = [service["Spec"].get("Labels") or {} for service in api.services()]
+    stacks = {each[NAMESPACE] for each in labels if each.get(OWNER_LABEL) == ctx.fleet.owner and NAMESPACE in each}
     ordered = sorted(view.nodes, key=lambda node: (node.role is not Role.MANAGER, node.name))
     nodes = {node.id: node for node in ordered}
     hosts = in_parallel(lambda node_id: _look(ctx, manager, nodes[node_id], own=node_id == local.node), nodes)
-    return ClusterState(swarm, tuple(hosts.values()))
+    return ClusterState(swarm, tuple(hosts.values()), frozenset(stacks))
 
 
 def _look(ctx: Context, manager: Access, node: Node, *, own: bool) -> HostState:

@@ -4,18 +4,22 @@ from __future__ import annotations
 
 import shlex
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
 from metalswarm.commands.adopt.observe import ClusterState, ConsulState, HostState
 from metalswarm.commands.adopt.refusals import refuse_foreign, refuse_names, refuse_other_cluster
+from metalswarm.compose.syntax.names import HTTPS, PORTAINER, WORKLOADS
+from metalswarm.docker.limits import with_limits
 from metalswarm.settings.access import with_port
 from metalswarm.settings.checking.exposure import is_public
 from metalswarm.settings.checking.networks import overlays, parse_address
 from metalswarm.settings.codec import encode
+from metalswarm.settings.reading.unapplied import UNKNOWN
 from metalswarm.settings.secrets.seeds import split_number
-from metalswarm.settings.spec import HostFacts, SwarmSpec
+from metalswarm.settings.sections.consul_release import BUILT_IN
+from metalswarm.settings.spec import DockerSpec, HostFacts, SwarmSpec
 from metalswarm.settings.values.identifiers import serial_key, uuid_key
 
 __all__ = [
@@ -33,6 +37,7 @@ __all__ = [
 
 # Keys of daemon.json that may contain a login. They are not copied into the settings.
 _PRIVATE = ("log-opts", "proxies", "http-proxy", "https-proxy", "cluster-store-opts", "runtimes")
+_KEYS_OF_STACKS = {HTTPS: "https", PORTAINER: "manager", WORKLOADS: "workloads"}
 _OWN_LABELS = "metalswarm.labels"
 
 
@@ -51,19 +56,41 @@ def docker_part(state: ClusterState, notes: list[str]) -> dict[str, Any]:
         part["version"] = versions.pop().partition(":")[2] or next(iter({h.engine.version for h in looked}))
     elif versions:
         notes.append(f"docker.version: the hosts have {', '.join(sorted(versions))}; no version is changed")
-    daemons = [dict(host.engine.daemon) for host in looked]
-    if daemons and daemons[0] and all(one == daemons[0] for one in daemons):
-        public = {key: value for key, value in daemons[0].items() if not _is_private(key, value)}
-        if public:
-            part["daemon"] = public
-        hidden = sorted(set(daemons[0]) - set(public))
-        if hidden:
-            notes.append(
-                f"docker.daemon: {', '.join(hidden)} may contain a login, so it is not copied into the configuration"
-            )
-    elif any(daemons):
-        notes.append("docker.daemon: daemon.json differs between hosts; set it before you remove `engine: keep`")
+    if daemon := _daemon(looked, notes):
+        part["daemon"] = daemon
+    kept = {host.kept_images for host in looked if host.engine.ours}
+    if kept and kept != {DockerSpec().keep_images}:
+        part["keep_images"] = "all" if None in kept else max(filter(None, kept))
     return part
+
+
+def _daemon(hosts: Sequence[HostState], notes: list[str]) -> dict[str, Any] | str:
+    """An update rewrites the file of an engine that Metalswarm manages, so a key that is left out must stop it."""
+    daemons, is_managed = [dict(host.engine.daemon) for host in hosts], any(host.engine.ours for host in hosts)
+    if any(one != daemons[0] for one in daemons):
+        notes.append("docker.daemon: daemon.json differs between hosts; set it before you remove `engine: keep`")
+        return UNKNOWN if is_managed else {}
+    daemon = daemons[0] if daemons else {}
+    public = {key: value for key, value in daemon.items() if not _is_private(key, value)}
+    if hidden := sorted(
+        key for key, value in daemon.items() if with_limits(public).get(key) != value and key not in public
+    ):
+        notes.append(
+            f"docker.daemon: {', '.join(hidden)} may contain a login, so it is not copied into the configuration"
+        )
+    return public | dict.fromkeys(hidden if is_managed else (), UNKNOWN)
+
+
+def _unknown_part(state: ClusterState) -> dict[str, Any]:
+    """Return the keys of a cluster that its hosts and services show, but not their values.
+
+    Without them, an update would remove Docker stacks, delete older backups and close ports.
+    """
+    keys = {key for host in state.hosts for key in host.keys} | {_KEYS_OF_STACKS.get(name) for name in state.stacks}
+    if state.stacks:
+        keys |= {"backup", "closed_ports"}  # their exceptions for volumes and containers
+    stacks = dict.fromkeys(sorted(state.stacks - _KEYS_OF_STACKS.keys()), UNKNOWN)
+    return dict.fromkeys(sorted(filter(None, keys)), UNKNOWN) | ({"stacks": stacks} if stacks else {})
 
 
 def swarm_part(state: ClusterState, notes: list[str]) -> dict[str, Any]:
@@ -100,12 +127,15 @@ def _own_consul(
     seen: list[tuple[str, ConsulState]], url: str, fill_in: list[str]
 ) -> tuple[dict[str, Any], dict[str, Any]]:
     first = seen[0][1]
-    artifact = {"version": first.version, **({"url": url} if url else {}), "sha256": first.sha256}
+    settings = {"datacenter": first.datacenter, "servers": [name for name, consul in seen if consul.server]}
+    if not url and first.sha256 in (BUILT_IN.sha256, BUILT_IN.sha256_arm64):
+        return {}, settings
+    # The digest proves that the vendor's archive is the right one.
+    if not url and first.archive:
+        url = BUILT_IN.url.replace(BUILT_IN.version, first.version)
     if not url:
-        what = "release archive" if first.archive else "program"
-        fill_in.append(f"consul.url: add the URL of the {what} whose SHA-256 is in the stack file")
-    servers = [name for name, consul in seen if consul.server]
-    return artifact, {"datacenter": first.datacenter, "servers": servers}
+        fill_in.append("consul.url: add the URL of the program whose SHA-256 is in the stack file")
+    return {"version": first.version, **({"url": url} if url else {}), "sha256": first.sha256}, settings
 
 
 def manager_part(state: ClusterState, url: str, fill_in: list[str], secrets: list[str]) -> dict[str, Any]:
@@ -291,13 +321,11 @@ def adopted(state: ClusterState, spec: AdoptOptions) -> Adopted:
     inventory = inventory_of(state, spec, fill_in, notes)
     file = f"inventory/{cluster}.yaml"
     fleet: dict[str, Any] = {"inventory": [file]}
-    if not ours:
-        # A destroy would stop every service of the swarm, so the user must allow it first.
-        fleet["limits"] = {"destroy": "refuse"}
-    else:
+    # A destroy would stop every service of the swarm, so the user must allow it first.
+    fleet["limits"] = {"destroy": "refuse"}
+    if ours:
         notes.append(
-            "not rebuilt: Docker stacks, hooks, backups, the firewall, the floating address, and host settings such "
-            "as networks and SSH keys. Add the settings that the cluster had before you run `pulumi up`"
+            "hooks and host settings, such as networks and SSH keys, are not rebuilt. Hosts keep what they have"
         )
     fleet["docker"] = docker_part(state, notes)
     artifact, consul = consul_part(state, cluster, spec.consul_url, fill_in)
@@ -318,10 +346,10 @@ def adopted(state: ClusterState, spec: AdoptOptions) -> Adopted:
         entry["manager"] = manager
     ca, seed_number = split_number(max((host.engine.ca for host in state.hosts if host.engine.ours), default=1))
     if seed_number > 1:
-        fill_in.append(f"seed_number: set it to {seed_number}, and store all {seed_number} seeds of the old stack")
+        fleet["seed_number"] = seed_number
+        fill_in.append(f"seed_number: store all {seed_number} seeds of the old stack")
     if ca > 1:
-        entry["identity"] = {"ca": ca}
-        fill_in.append(f"clusters.{cluster}.identity: add gossip and acl from the old configuration; ca is {ca}")
+        entry["identity"] = {"ca": ca, "gossip": UNKNOWN, "acl": UNKNOWN}
     if len(managers) % 2 == 0:
         fill_in.append(
             f"clusters.{cluster}.managers: {len(managers)} managers are not allowed; promote or demote one by hand, "
@@ -329,7 +357,9 @@ def adopted(state: ClusterState, spec: AdoptOptions) -> Adopted:
         )
     if any(is_public(place) for host in inventory["hosts"].values() for place in _places(host)):
         entry["private_network"] = False  # a running swarm cannot get one
-    fleet["clusters"] = {cluster: entry}
+    fleet["clusters"] = {cluster: entry | (_unknown_part(state) if ours else {})}
+    if UNKNOWN in str(fleet):
+        fill_in.append(f"replace each {UNKNOWN} in the stack file by its former value. No update runs before that")
     fleet["pools"], own = pools_part(state, cluster, spec.known)
     if own:
         fleet["hosts"] = own

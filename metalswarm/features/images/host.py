@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import re
+
 from metalswarm.features.contract import OnHost
 from metalswarm.features.images.files import SCRIPT, SERVICE, TIMER
 from metalswarm.features.images.plan import Seen
 from metalswarm.host.service import UNIT_FOLDER, ensure_active, ensure_units, observe_unit, remove_unit
-from metalswarm.ssh.session import File
+from metalswarm.ssh.session import File, Ssh
 
 _NAME = "metalswarm-images"
 _PATH = "/var/lib/metalswarm/docker/remove-images"
@@ -32,3 +34,9 @@ class Host(OnHost[int, Seen]):
 
     def _units(self) -> dict[str, str]:
         return {f"{_NAME}.timer": TIMER, f"{_NAME}.service": SERVICE.format(path=_PATH, keep=self.spec)}
+
+
+def kept_images(ssh: Ssh) -> int | None:
+    """Return the number of tags that the host's timer keeps; None without one."""
+    found = re.search(rb"^ExecStart=.* (\d+)$", ssh.read(f"{UNIT_FOLDER}/{_NAME}.service") or b"", re.MULTILINE)
+    return int(found[1]) if found else None

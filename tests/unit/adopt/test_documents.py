@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import dataclasses
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
+import yaml
 
+from metalswarm.commands.adopt import observe
 from metalswarm.commands.adopt.observe import (
     ClusterState,
     ConsulState,
@@ -18,9 +21,13 @@ from metalswarm.commands.adopt.observe import (
 )
 from metalswarm.commands.adopt.render import remarks, report_text
 from metalswarm.commands.adopt.settings import AdoptOptions, adopted
-from metalswarm.errors import PlanRefused
+from metalswarm.errors import PlanRefused, SettingsError
+from metalswarm.features.closed_ports.files import render_rules
+from metalswarm.features.closed_ports.spec import ClosedPorts
+from metalswarm.features.images.files import SERVICE
 from metalswarm.host.marker import Marker, MarkerState
-from metalswarm.settings.load import load_stack_file
+from metalswarm.settings.load import load_fleet, load_stack_file
+from metalswarm.settings.sections.consul_release import BUILT_IN
 from metalswarm.settings.spec import EngineRule
 from metalswarm.settings.writing.render import settings_text
 
@@ -68,7 +75,7 @@ def by_hand() -> ClusterState:
 def own(number: int, *, manager: bool) -> HostState:
     marker = Marker(OWNER, f"n{number}", number, f"g{number}", MarkerState.CLAIMED, False, "m")
     consul = OUR_CONSUL if manager else dataclasses.replace(OUR_CONSUL, server=False)
-    found = host(number, manager=manager, marker=marker, engine=OUR_ENGINE, consul=consul)
+    found = host(number, manager=manager, marker=marker, engine=OUR_ENGINE, consul=consul, kept_images=3)
     labels = {"tier": "web", "theirs": "x", "metalswarm.host": f"n{number}", "metalswarm.labels": "tier"}
     node = dataclasses.replace(found.node, labels=labels)
     return dataclasses.replace(found, node=node, manager=ContainerManagerState(manager, "cd" * 32))
@@ -196,3 +203,58 @@ def test_a_swarm_that_runs_keeps_the_default_networks() -> None:
         "override"
         not in adopted(ClusterState(SWARM, (host(1, manager=True),)), AdoptOptions(OWNER)).fleet["clusters"]["main"]
     )
+
+
+def rebuilt(folder: Path, state: ClusterState) -> dict:
+    found = adopted(state, AdoptOptions(OWNER, manager_url="https://mirror.example.net/se"))
+    (folder / "inventory").mkdir()
+    (folder / found.inventory_file).write_text(settings_text("inventory", found.inventory, folder / "x", []))
+    return yaml.safe_load(settings_text("stack", found.fleet, folder / "x", []))["config"]["metalswarm:fleet"]
+
+
+def ours_with(stacks: tuple[str, ...] = (), **changes: object) -> ClusterState:
+    changes = {"consul": dataclasses.replace(OUR_CONSUL, sha256=BUILT_IN.sha256), **changes}
+    return ClusterState(SWARM, (dataclasses.replace(own(1, manager=True), **changes),), frozenset(stacks))
+
+
+def test_the_built_in_consul_needs_no_url(tmp_path: Path) -> None:
+    fleet = rebuilt(tmp_path, ours_with())
+    assert load_fleet(fleet, root=tmp_path, owner=OWNER, warnings=[]).consul == BUILT_IN
+
+
+def test_another_release_of_consul_comes_from_its_vendor(tmp_path: Path) -> None:
+    consul = rebuilt(tmp_path, ours_with(consul=dataclasses.replace(OUR_CONSUL, archive=True)))["consul"]
+    assert consul["url"].endswith("/consul/1.15.4/consul_1.15.4_linux_amd64.zip")
+
+
+@pytest.mark.parametrize(
+    ("state", "keys"),
+    [
+        (ours_with(("shop", "blog", "https")), ["backup", "closed_ports", "https", "shop", "blog"]),
+        (ours_with(keys=frozenset({"backup", "private_network"})), ["backup", "private_network"]),
+        (ours_with(engine=dataclasses.replace(OUR_ENGINE, daemon={"log-opts": {"splunk": SECRET}})), ["log-opts"]),
+        (ours_with(engine=dataclasses.replace(OUR_ENGINE, ca=2)), ["gossip", "acl"]),
+    ],
+)
+def test_no_update_runs_without_a_setting_that_the_hosts_have(tmp_path: Path, state: ClusterState, keys) -> None:
+    fleet = rebuilt(tmp_path, state)
+    assert SECRET not in str(fleet)
+    with pytest.raises(SettingsError) as refused:
+        load_fleet(fleet, root=tmp_path, owner=OWNER, warnings=[])
+    assert sorted(line.partition(":")[0].rpartition(".")[2] for line in refused.value.problems) == sorted(keys)
+
+
+@pytest.mark.parametrize(("kept", "setting"), [(None, "all"), (10, 10), (3, None)])
+def test_the_hosts_keep_as_many_images_as_before(tmp_path: Path, kept: int | None, setting: object) -> None:
+    assert rebuilt(tmp_path, ours_with(kept_images=kept))["docker"].get("keep_images") == setting
+
+
+def test_the_files_of_a_host_show_its_settings() -> None:
+    files = {
+        "/etc/metalswarm-ports/rules": render_rules(ClosedPorts(True, admins=("10.1.0.0/16",))),
+        "/etc/metalswarm-backup/backup.sh": "",
+        "/etc/systemd/system/metalswarm-images.service": SERVICE.format(path="/script", keep=10),
+    }
+    read = {path: text.encode() for path, text in files.items()}.get
+    ssh = SimpleNamespace(read=read, read_all=lambda *paths: [*map(read, paths)])
+    assert (observe._keys(ssh), observe.kept_images(ssh)) == ({"backup", "closed_ports"}, 10)

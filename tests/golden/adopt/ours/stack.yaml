@@ -4,6 +4,7 @@
 config:
   metalswarm:fleet:
     inventory: [inventory/blue.yaml]
+    limits: {destroy: refuse}
     docker: {package: docker.io, version: 20.10.24+dfsg1-1+b3}
     consul:
       version: 1.15.4
