@@ -40,5 +40,7 @@ mkdir -p "$environment"
 ) 9<"$environment"
 rm -rf .venv
 ln -s "$environment" .venv
+# A runner can be killed together with its disk, which has the journal of the run.
+export PULUMI_SKIP_CHECKPOINTS="${PULUMI_SKIP_CHECKPOINTS:-false}"
 . ./.envrc
 exec metalswarm ci "$@"
