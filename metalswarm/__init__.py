@@ -36,5 +36,4 @@ if not TYPE_CHECKING:
 
 if any(word.endswith("pulumi-language-python-exec") for word in sys.orig_argv):
     import_module("metalswarm.runtime.garbage").collect_rarely()
-    import_module("metalswarm.runtime.program.newer_cli").complete_sdk()
     import_module("metalswarm.runtime.program.emptied").refuse_emptied_program()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import subprocess
+import sysconfig
 from pathlib import Path
 from zipfile import ZipFile
 
@@ -46,6 +47,11 @@ def test_the_wheel_has_every_file_of_the_package_and_the_schemas_for_editors(whe
     assert {name: text for name, text in wheel.items() if ".data/" not in name} == wanted
     schemas = {path.name: path.read_bytes() for path in CHECKOUT.glob("schema/*")}
     assert schemas.items() <= shared(wheel).items()
+
+
+def test_the_wheel_puts_its_start_file_where_this_python_reads_it(wheel: dict[str, bytes]) -> None:
+    site = Path(sysconfig.get_path("purelib")).relative_to(sysconfig.get_path("data"))
+    assert any(name.endswith(f".data/data/{site}/metalswarm-newer-pulumi.pth") for name in wheel)
 
 
 def test_the_wheel_has_the_manual_with_all_files_that_it_links(wheel: dict[str, bytes]) -> None:

@@ -22,7 +22,6 @@ EACH = pytest.mark.parametrize("document", DOCUMENTS, ids=[str(d.path.relative_t
 
 FOREIGN_MESSAGES = (
     "argument list too long",
-    "has no attribute '_ErrorAlreadyReported'",
     "metalswarm: command not found",
     "pulumi: command not found",
     "PULUMI_ACCESS_TOKEN must be set",

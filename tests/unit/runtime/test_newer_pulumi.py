@@ -15,6 +15,7 @@ from pulumi.runtime.proto import engine_pb2_grpc, provider_pb2, provider_pb2_grp
 from metalswarm.runtime.server.engine import EngineLog
 from metalswarm.runtime.server.interceptor import RequestInterceptor
 from metalswarm.runtime.server.main import wide_server
+from tests.package import CHECKOUT
 
 TOKEN = ("authorization", "Bearer of-this-run")
 
@@ -75,8 +76,8 @@ def test_the_functions_of_the_provider_need_the_token_too():
 def test_the_script_of_a_newer_cli_reports_the_exception_of_the_program(tmp_path):
     script = tmp_path / "pulumi-language-python-exec"
     script.write_text(
-        "import pulumi\n"
-        "try:\n    import metalswarm\n    raise ValueError('of the program')\n"
+        f"import site\nsite.addsitedir({str(CHECKOUT / 'tools')!r})\nimport pulumi\n"
+        "try:\n    raise ValueError('of the program')\n    import metalswarm\n"
         "except pulumi.runtime.settings._ErrorAlreadyReported:\n    pass\n"
         "except Exception as error:\n    print(error)\n"
     )
