@@ -357,7 +357,7 @@ def adopted(state: ClusterState, spec: AdoptOptions) -> Adopted:
         )
     if any(is_public(place) for host in inventory["hosts"].values() for place in _places(host)):
         entry["private_network"] = False  # a running swarm cannot get one
-    fleet["clusters"] = {cluster: entry | (_unknown_part(state) if ours else {})}
+    fleet["clusters"] = {cluster: entry | _unknown_part(state)}
     if UNKNOWN in str(fleet):
         fill_in.append(f"replace each {UNKNOWN} in the stack file by its former value. No update runs before that")
     fleet["pools"], own = pools_part(state, cluster, spec.known)

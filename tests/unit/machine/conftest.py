@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from metalswarm.context import Context
+from metalswarm.context import Closable, Context
 from metalswarm.machine import boot, lifecycle, power, reports
 from metalswarm.machine.records import HostRecords
 from metalswarm.settings.secrets.credentials import Credentials
@@ -24,11 +25,15 @@ def machine(monkeypatch: pytest.MonkeyPatch) -> Machine:
 
 
 @pytest.fixture
-def ctx(machine: Machine) -> Context:
+def ctx(machine: Machine) -> Iterator[Context]:
     fleet = Fleet(
         OWNER, {}, {}, Limits(), Deadlines(boot=0.1, probe=0.1), ReadyFloors(), DockerSpec(), None, unmanaged={}
     )
-    return Context(fleet, Credentials.from_config({}, {}), Run(), Pools(machine))
+    pools = Pools(machine)
+    yield Context(fleet, Credentials.from_config({}, {}), Run(), pools)
+    for each in pools.made.values():
+        if isinstance(each, Closable):
+            each.close()
 
 
 @pytest.fixture
