@@ -43,14 +43,13 @@ _MEDIUM_SECONDS = 600.0  # those of all hosts may be built at once
 _ARM = f"""
 cd "$1"
 [ ! "$5" ] || grep -lwF -e "$5" machines/* 2>/dev/null | while read -r other; do
-    [ "$other" = "machines/$2" ] || rm -f "$other" "tasks/${{other#machines/}}".json "tasks/${{other#machines/}}".lease
+    [ "$other" = "machines/$2" ] || rm -f "$other" "tasks/${{other#machines/}}".*
 done
 rm -rf "media/$2"
 if [ "$6" ]; then touch "tasks/$2.lease"; else rm -f "tasks/$2.lease"; fi
 printf '%s\\n' "$4" >"logs/$2"
 printf '%s' "$3" >"machines/$2"
-(umask 077 && cat >"tasks/$2.new")
-mv "tasks/$2.new" "tasks/$2.json"
+(umask 077; cat >"tasks/$2.new"; mv "tasks/$2.new" "tasks/$2.json")
 {TELL_DNSMASQ}
 """
 

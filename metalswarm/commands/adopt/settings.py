@@ -65,7 +65,7 @@ def docker_part(state: ClusterState, notes: list[str]) -> dict[str, Any]:
 
 
 def _daemon(hosts: Sequence[HostState], notes: list[str]) -> dict[str, Any] | str:
-    """An update rewrites the file of an engine that Metalswarm manages, so a key that is left out must stop it."""
+    """Return `docker.daemon`. An update rewrites the file of a managed engine, so a missing key must stop it."""
     daemons, is_managed = [dict(host.engine.daemon) for host in hosts], any(host.engine.ours for host in hosts)
     if any(one != daemons[0] for one in daemons):
         notes.append("docker.daemon: daemon.json differs between hosts; set it before you remove `engine: keep`")

@@ -21,7 +21,7 @@ from metalswarm.settings.secrets.credentials import BmcLogin, Credentials
 from metalswarm.settings.spec import Deadlines, DockerSpec, FirmwareMode, Fleet, Limits, PowerState, ReadyFloors
 from metalswarm.ssh.process import Completed
 from tests.bmc.ipmi.conftest import PASSWORD, USER, OneLogin, address_of
-from tests.unit.machine.machine import OWNER, spec
+from tests.unit.machine.machine import OWNER, SharedObjects, spec
 from tests.waiting import hurried, wait_for
 
 OFF, ON, SOFT = 0, 1, 5
@@ -48,7 +48,7 @@ class System:
 
 
 @dataclass
-class Pools:
+class Pools(SharedObjects):
     bmcs: BmcPool
     ssh: System = field(default_factory=System)
     fencing: Fencing = field(default_factory=Fencing)

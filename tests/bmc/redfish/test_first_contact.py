@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 import time
+from collections.abc import Iterator
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 
@@ -51,7 +53,7 @@ NO_LICENSE = {"action": "answer", "status": 403, "message": "SMC.1.0.OemLicenseN
 
 
 @pytest.fixture
-def ctx(make_pool, tmp_path, monkeypatch) -> Context:
+def ctx(make_pool, tmp_path, monkeypatch) -> Iterator[Context]:
     monkeypatch.setattr(boot_host, "_ROOT", str(tmp_path))
     monkeypatch.setattr(boot_host, "_connect", lambda *_, **__: None)
     monkeypatch.setattr(boot_host.os, "geteuid", lambda: 0)
@@ -60,7 +62,8 @@ def ctx(make_pool, tmp_path, monkeypatch) -> Context:
     credentials = Credentials.from_config({"metalswarm:ssh-default": (tmp_path / "key").read_text()}, {})
     systems = {DEBIAN.system: System("https://files/a", "sha256:0")}
     fleet = replace(small_fleet(tmp_path), boot=(SERVICE,), systems=systems, deadlines=Deadlines(bmc=120, boot=2))
-    return Context(fleet, credentials, Run(), Pools(make_pool()))
+    with closing(Pools(make_pool())) as pools:
+        yield Context(fleet, credentials, Run(), pools)
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm.context import Closable, Context
+from metalswarm.context import Context
 from metalswarm.machine import boot, lifecycle, power, reports
 from metalswarm.machine.records import HostRecords
 from metalswarm.settings.secrets.credentials import Credentials
@@ -31,9 +31,7 @@ def ctx(machine: Machine) -> Iterator[Context]:
     )
     pools = Pools(machine)
     yield Context(fleet, Credentials.from_config({}, {}), Run(), pools)
-    for each in pools.made.values():
-        if isinstance(each, Closable):
-            each.close()
+    pools.close()
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 
 from metalswarm.bmc.interface import BootDevice, BootTarget, Power
-from metalswarm.context import Fencing
+from metalswarm.context import Closable, Fencing
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.host.marker import Marker, MarkerState
 from metalswarm.machine.plan import MissingMarker
@@ -103,13 +103,22 @@ class Session:
 
 
 @dataclass
-class Pools:
-    bmcs: Machine
-    fencing: Fencing = field(default_factory=Fencing)
-    made: dict[type, object] = field(default_factory=dict)
+class SharedObjects:
+    made: dict[type, object] = field(default_factory=dict, kw_only=True)
 
     def shared(self, kind: type) -> object:
         return self.made.setdefault(kind, kind())
+
+    def close(self) -> None:
+        for each in self.made.values():
+            if isinstance(each, Closable):
+                each.close()
+
+
+@dataclass
+class Pools(SharedObjects):
+    bmcs: Machine
+    fencing: Fencing = field(default_factory=Fencing)
 
 
 def spec(**changes: object) -> MachineSpec:
