@@ -10,6 +10,7 @@ from dataclasses import replace
 from metalswarm.cluster.consents import Used
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
+from metalswarm.machine.observe import is_off
 from metalswarm.swarm.labels import Changes, Labels, change_labels
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.wait import LOOK_SECONDS
@@ -32,14 +33,15 @@ def store_used_consents(ctx: Context, used: Used) -> None:
                 change_labels(api, changes, ctx.run.deadline(LOOK_SECONDS))
 
 
-def read_used_consents(ctx: Context, off: Collection[str]) -> dict[str, int]:
-    """Return the consents that this stack has used up, as far as a swarm answers.
-
-    :param off: managers that need not be waited for.
-    """
+def read_used_consents(ctx: Context) -> dict[str, int]:
+    """Return the consents that this stack has used up, as far as a swarm answers."""
     used: dict[str, int] = {}
     for cluster in ctx.fleet.clusters.values():
-        with _manager(ctx, cluster.id, [name for name in cluster.managers if name not in off]) as api:
+        managers = (ctx.fleet.hosts[name] for name in cluster.managers)
+        running = [
+            host.name for host in managers if not (host.hold or host.lost or (host.bmc and is_off(ctx, host.bmc)))
+        ]
+        with _manager(ctx, cluster.id, running) as api:
             labels = (api and api.swarm()["Spec"].get("Labels")) or {}
         for name, number in json.loads(labels.get(_LABEL, "{}")).get(ctx.fleet.owner, {}).items():
             used[name] = max(number, used.get(name, 0))

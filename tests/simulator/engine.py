@@ -30,6 +30,7 @@ from metalswarm.machine.spec import MachineSpec
 from metalswarm.providers.applied_settings import AppliedSettingsProvider
 from metalswarm.providers.docker_stacks import DockerStacksProvider
 from metalswarm.providers.used_consents import UsedConsentsProvider
+from metalswarm.runtime.provider.destroying import copy_consents
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.provider.session import Session
 from metalswarm.runtime.provider.stack_state import read_built
@@ -237,8 +238,7 @@ class _Run:
         gone = [name for name in self.state if name not in self.wanted]
         self.changes |= bool(gone)
         if "UsedConsents consents" in self._done and not self.dry:
-            self.world.clock.start(partial(self._try, lambda: process.consents.store(process.ctx(OWNER))))
-            self.world.clock.run()
+            self._store_consents()
         # The program fails with any of its resources, and the engine then deletes nothing.
         while gone and not (self.dry or self.outcome.errors or self._is_stopped):
             needed = {need for name in gone for need in self.state[name].wanted.needs}
@@ -247,6 +247,14 @@ class _Run:
                     self.world.clock.start(partial(self._try, partial(self._delete, name)))
             self.world.clock.run()
             gone = [name for name in gone if name in self.state]
+
+    def _store_consents(self) -> None:
+        """End the program as the real one does. The seed of a history does not depend on this step."""
+        clock = self.world.clock
+        chance = clock.random.getstate()
+        clock.start(lambda: copy_consents(process.ctx(OWNER)))
+        clock.run()
+        clock.random.setstate(chance)
 
     @property
     def _is_stopped(self) -> bool:

@@ -49,13 +49,11 @@ class Consents:
 
     def recover(self, ctx: Context) -> Used:
         """Take the used consents from the swarms before a stack's first update, which may follow a lost state."""
-        from metalswarm.machine.observe import is_off
         from metalswarm.swarm.used_consents import read_used_consents
 
         if self._written is None or not all_given(self._written):
             return {}
-        managers = {name: host.bmc for name, host in ctx.fleet.hosts.items() if host.is_manager and not host.hold}
-        self._used = read_used_consents(ctx, [name for name, bmc in managers.items() if bmc and is_off(ctx, bmc)])
+        self._used = read_used_consents(ctx)
         return self._used
 
     def store(self, ctx: Context) -> None:

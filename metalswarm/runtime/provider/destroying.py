@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from metalswarm.compat.releases import refuse_newer_state
 from metalswarm.errors import ClusterError, HostError, SettingsError
@@ -18,7 +18,10 @@ from metalswarm.runtime.provider.stack_state import may_reinstall, read_resource
 from metalswarm.settings.codec import encode
 from metalswarm.volumes.records.known import read_known
 
-__all__ = ["look_at_clusters", "prepare_destroy"]
+if TYPE_CHECKING:
+    from metalswarm.context import Context
+
+__all__ = ["copy_consents", "look_at_clusters", "prepare_destroy"]
 
 
 def prepare_destroy(owner: str) -> None:
@@ -69,10 +72,13 @@ def look_at_clusters(owner: str) -> dict[str, Any]:
     managers = {name: replace(cluster, workers=()) for name, cluster in ctx.fleet.clusters.items()}
     found = observe_contents(replace(ctx, fleet=replace(ctx.fleet, clusters=managers)))
     if may_update():
-        try:
-            process.consents.store(
-                replace(ctx, fleet=replace(ctx.fleet, clusters={id_: managers[id_] for id_ in found}))
-            )
-        except (ClusterError, HostError) as error:
-            process.warn(f"the used consents were not copied to the swarm: {error.brief}. The next update repeats it")
+        copy_consents(replace(ctx, fleet=replace(ctx.fleet, clusters={name: managers[name] for name in found})))
     return {name: encode(contents) for name, contents in found.items()}
+
+
+def copy_consents(ctx: Context) -> None:
+    """Give the swarms their copy of the used consents. The update has succeeded also without it."""
+    try:
+        process.consents.store(ctx)
+    except (ClusterError, HostError) as error:
+        process.warn(f"the used consents were not copied to the swarm: {error.brief}. The next update repeats it")

@@ -5,6 +5,7 @@ Python imports this module at its start, so it also stops a client that runs bef
 
 import socket
 import sys
+from types import SimpleNamespace
 
 
 def _refuse_other_machines(event, arguments):
@@ -17,3 +18,7 @@ def _refuse_other_machines(event, arguments):
 
 if "metalswarm.providers.server" in sys.orig_argv:
     sys.addaudithook(_refuse_other_machines)
+    # The first plan asks before any provider has imported the wiring. The swarms of this metal have no labels.
+    sys.modules["metalswarm.swarm.used_consents"] = SimpleNamespace(
+        read_used_consents=lambda ctx: {}, store_used_consents=lambda ctx, used: None
+    )
