@@ -495,3 +495,15 @@ def test_a_refused_setup_names_the_keys_that_it_has_tried(sshd, tmp_path, monkey
     make_key(tmp_path / ".ssh/id_rsa")
     with pytest.raises(HostError, match=r"(?s)refuses the SSH login.*/id_ed25519.*/id_rsa.*correct the user"):
         choose_key([sshd.access()])
+
+
+@pytest.mark.usefixtures("named_python")
+def test_pulumi_install_in_a_clone_takes_the_python_of_the_project(tmp_path: Path, monkeypatch) -> None:
+    folder = tmp_path / "servers"
+    folder.mkdir()
+    make_project(folder, monkeypatch)
+    monkeypatch.delenv("PULUMI_PYTHON_CMD", raising=False)
+    command = ["bash", "-c", '. ./.envrc; "$PULUMI_PYTHON_CMD" --version']
+    assert subprocess.run(command, cwd=folder, capture_output=True, text=True, check=True).stdout.startswith(
+        "Python 3.15"
+    )
