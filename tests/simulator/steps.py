@@ -17,6 +17,7 @@ from metalswarm.errors import SettingsError
 from metalswarm.volumes.records.observe import UNASKED_LABEL
 from tests.lab.advice import advice_of, parts_of
 from tests.simulator import backups, docker, invariants, recovery, releases
+from tests.simulator.consents import Consents
 from tests.simulator.edits import WEB, EditSteps
 from tests.simulator.engine import Outcome
 from tests.simulator.hosts import DATA, MIB, Host
@@ -217,6 +218,7 @@ class Operator(EditSteps, ReplicatedSteps, SiteSteps):
 
     def lose_state(self) -> None:
         self.simulation.engine.state, self._tried = {}, {}
+        self.simulation.consents = Consents()  # the swarm has them too, but it may not answer
         self._forgotten = {entry["Spec"]["Name"] for entry in self.world.swarm.services.values()}
 
     def workstation(self) -> None:
