@@ -11,6 +11,7 @@ import pytest
 
 from lab.api import Lab
 from lab.mirror import CONSUL_VERSION
+from metalswarm.settings.reading.unapplied import UNKNOWN
 from tests.lab.handmade import AdoptedStack, HandMade
 from tests.lab.labs import small_lab
 from tests.lab.stack import busybox_image
@@ -146,6 +147,9 @@ def test_a_lost_state_comes_back_from_the_hosts(
         "managers-drain": {"cluster", "hosts", "availability"},
         "workers": {"cluster", "hosts"},
     }
+    clusters = again.fleet()["clusters"]
+    assert [cluster.pop("backup") for cluster in clusters.values()] == [UNKNOWN], "it had the default backups"
+    again.edit(clusters=clusters)
     again.init()
     processes, running = made.processes(UNIT), made.running()
     assert set(again.project.preview().expect().changes) == {"create"}
