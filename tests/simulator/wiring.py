@@ -34,7 +34,7 @@ from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.swarm.tasks.task_errors import TaskErrors
 from metalswarm.volumes.stock.transfer import Transfer
 from metalswarm.wait import Pending, Run, wait_until
-from tests.simulator import closed_ports, docker, images, locks, one_writer, volumes, watchdog
+from tests.simulator import closed_ports, docker, images, locks, one_writer, oom_protection, volumes, watchdog
 from tests.simulator.connections import BmcPool, Consul, Ssh, SshPool
 from tests.simulator.swarm import EPOCH, VERSION
 
@@ -88,6 +88,8 @@ _FUNCTIONS |= {
     "consul.secrets.has_agent_token": lambda api, spec, secrets: spec.host in now.world.consul,
     "features.one_writer.host.install": one_writer.install,
     "features.one_writer.host.uninstall": one_writer.uninstall,
+    "features.oom_protection.host.install": oom_protection.install,
+    "features.oom_protection.host.uninstall": oom_protection.uninstall,
     "features.closed_ports.remote.install": closed_ports.install,
     "features.closed_ports.remote.observe": closed_ports.observe,
     "features.closed_ports.remote.remove": closed_ports.remove,

@@ -11,6 +11,7 @@ NAMES = (
     "closed_ports",
     "watchdog",
     "one_writer",
+    "oom_protection",
     "schedules",
     "notify",
     "network",

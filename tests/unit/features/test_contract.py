@@ -131,8 +131,9 @@ CASES = {
     ),
 }
 
-# These have no value to edit; see test_watchdog.py, test_one_writer.py and test_timer_settings.py.
-CONFIGURABLE = [feature for feature in FEATURES if feature.name not in ("watchdog", "one_writer", "schedules")]
+# These have no value to edit; see the tests with their names, and test_timer_settings.py.
+FIXED = ("watchdog", "one_writer", "oom_protection", "schedules")
+CONFIGURABLE = [feature for feature in FEATURES if feature.name not in FIXED]
 pytestmark = pytest.mark.parametrize("feature", CONFIGURABLE, ids=lambda feature: feature.name)
 
 
@@ -195,7 +196,9 @@ def test_a_removal_leaves_nothing_or_changes_nothing(stack, machine, feature, ca
     wanted = without if feature.removable else machine.snapshot()
     stack.up({}, foreseen=not case.at_creation) if how == "edit" else stack.destroy()
     if how == "destroy":
-        wanted = {path: text for path, text in wanted.items() if not re.search("watchdog|runc|metalswarm-ports", path)}
+        wanted = {
+            path: text for path, text in wanted.items() if not re.search("watchdog|runc|oom|metalswarm-ports", path)
+        }
         wanted = {path: content for path, content in wanted.items() if "images" not in path and path != TIMER[1:]}
     assert machine.snapshot() == wanted
 
