@@ -171,11 +171,18 @@ class DockerStacksProvider(HostResource):
         if hosts := olds.get("unsupplied"):
             lines.append(Line(f"missing images are sent to {', '.join(hosts)}, and built first if no host has them"))
         lines += (Line(f"Consul gets the present token of stack {name}") for name in olds.get("wrong_tokens") or ())
+        if olds.get("condition") not in (None, "", OFF) and self._has_manager(news):
+            lines.append(Line("services and volumes are checked, because the refresh could not read them"))
         process.preview.note_deployed(str(news["cluster"]), record, logins=record.has_other_logins(news))
         unasked = describe_unasked_images(record.plans, {name: plans[name] for name in plans if name not in stopped})
         for line in (*lines, *describe_handovers(record.plans, plans), *unasked):
             process.preview.note_line(line.about([str(news["cluster"])], f"{news['cluster']}: {line}"))
         return ("services",) if lines else ()
+
+    def _has_manager(self, props: dict[str, Any]) -> bool:
+        """Return False if the settings exclude all managers, so that their silence is expected."""
+        hosts = process.ctx(str(props["owner"])).fleet.hosts
+        return any(not (hosts[name].hold or hosts[name].lost) for name in self.hosts(props))
 
     def delete_remote(self, props: dict[str, Any]) -> None:
         from metalswarm.consul.stack_tokens import revoke_unused

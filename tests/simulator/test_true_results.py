@@ -80,6 +80,10 @@ HISTORIES = {
         "start large 6345; image a; up; reinstall @b; up off=63:@b; place a manager; avoid b; up refresh; revert; up",
         "cannot move from n4: the host is unreachable",
     ),
+    "an update fails if its refresh has reached no manager": (
+        "start small 117; cut @b; by-hand a; repair; die n1; up refresh",
+        "because the refresh could not read them",
+    ),
     "a label waits for the placement of a refused deployment": (
         "start large 63; replicas b 0; up flap=3:n2; delete-volume b; replicas b 1; place b n4; up die=1:n3; follow 0; "
         "place a any; up fill=35:others; label @a; up",
