@@ -20,7 +20,8 @@ class OomProtection(OfEveryMember[str | None]):
     def plan(self, spec: bool | None, seen: str | None) -> Plan:
         if seen == (DROP_IN if spec else None):
             return Plan(())
-        return Plan((Difference("OOM score of Consul", f"its drop-in {'is missing' if seen is None else 'differs'}"),))
+        state = {None: "is missing", DROP_IN: "is installed"}.get(seen, "has other contents")
+        return Plan((Difference("OOM score of Consul", f"its drop-in {state}"),))
 
 
 FEATURE = OomProtection()
