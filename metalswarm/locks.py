@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from metalswarm.context import Context
 from metalswarm.wait import Deadline, Limit, Pending, wait_until
 
-__all__ = ["cluster_lock", "timeout"]
+__all__ = ["between_releases", "cluster_lock", "timeout"]
 
 
 _guard = threading.Lock()
@@ -57,3 +57,19 @@ def timeout(ctx: Context, cluster: str) -> float:
     hooks = max((ctx.fleet.hosts[name].hook_seconds for name in spec.managers), default=0.0) if spec else 0.0
     whole = chain + managers * limits.swarm
     return whole + Limit(hooks, "deadline of the hooks") if hooks else whole
+
+
+@contextmanager
+def between_releases(ctx: Context, cluster: str, host: str) -> Iterator[None]:
+    """Take a turn for a change of a node that may stop tasks, and needs no rollout slot."""
+    try:
+        wait_until(
+            f"the release in {cluster} has ended",
+            lambda: ctx.slots.begin_drain(host),
+            deadline=ctx.run.deadline(timeout(ctx, cluster) + ctx.fleet.deadlines.job),
+            next_step="run `pulumi up` again, which continues",
+            host=host,
+        )
+        yield
+    finally:
+        ctx.slots.end_drain(host)

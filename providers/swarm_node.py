@@ -38,8 +38,8 @@ class SwarmNodeProvider(HostResource):
         return found
 
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
-        from metalswarm.deployment.turn import between_releases
         from metalswarm.features.service import enter_service, finish_demotion, leave_service, returning_on_failure
+        from metalswarm.locks import between_releases
         from metalswarm.rollout.rolling import Layer, rolling
         from metalswarm.swarm.membership.join import ensure_node
         from metalswarm.swarm.record import ReachedRecord

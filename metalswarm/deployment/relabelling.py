@@ -26,9 +26,6 @@ from metalswarm.wait import Pending, wait_until
 
 __all__ = ["await_labels"]
 
-_Placements = tuple[Sequence[str], Sequence[str]]
-"""The running and the wanted constraints of a service."""
-
 
 def await_labels(ctx: Context, cluster: str, managers: Managers, release: Release, live: Sequence[Entry]) -> None:
     """Wait while a new placement fits only hosts that have yet to be changed. Call it without the turn.
@@ -42,7 +39,7 @@ def await_labels(ctx: Context, cluster: str, managers: Managers, release: Releas
             nodes = read_candidates(api)
         expected = expected_hosts(ctx, cluster, without=())
         later = {node.host: _as_in_settings(ctx, node) for node in nodes if node.host in expected}
-        hosts = sorted({host for placements in moving for host in _needed_hosts(placements, nodes, later)})
+        hosts = sorted({host for wanted in moving for host in _needed_hosts(wanted, nodes, later)})
         return Pending.awaiting(f"the new labels or role of {names_in_short(hosts)}") if hosts else True
 
     if moving:
@@ -55,13 +52,13 @@ def await_labels(ctx: Context, cluster: str, managers: Managers, release: Releas
         )
 
 
-def _new_placements(release: Release, live: Sequence[Entry]) -> Iterable[_Placements]:
+def _new_placements(release: Release, live: Sequence[Entry]) -> Iterable[Sequence[str]]:
     for entry in live:
         if (name := name_of(entry)) in release.waiting and release.starts_first(name):
             placement = release.services[name]["deploy"].get("placement") or {}
             running, wanted = map(with_volumes, (service_of(entry).constraints, placement.get("constraints") or ()))
             if running != wanted:
-                yield running, wanted
+                yield wanted
 
 
 def _as_in_settings(ctx: Context, node: NodeCandidate) -> NodeCandidate:
@@ -70,17 +67,13 @@ def _as_in_settings(ctx: Context, node: NodeCandidate) -> NodeCandidate:
 
 
 def _needed_hosts(
-    placements: _Placements, nodes: Sequence[NodeCandidate], later: Mapping[str, NodeCandidate]
+    wanted: Sequence[str], nodes: Sequence[NodeCandidate], later: Mapping[str, NodeCandidate]
 ) -> list[str]:
     """Return the hosts that a service has to wait for.
 
     :param later: the nodes that this update may still change, as they will be, by host.
     """
-    running, wanted = placements
     if any(node.open and _meets(node, wanted) for node in nodes):
-        return []
-    # If the changes leave no node for the old tasks, the new ones have to be ready before.
-    if not any(_meets(later.get(node.host, node), running) for node in nodes):
         return []
     return [node.host for node in nodes if not _meets(node, wanted) and _meets(later.get(node.host, node), wanted)]
 

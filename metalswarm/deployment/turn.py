@@ -16,7 +16,7 @@ from metalswarm.swarm.managers import any_manager
 from metalswarm.swarm.tasks.listing import read_candidates
 from metalswarm.wait import Pending, wait_until
 
-__all__ = ["Turn", "between_releases"]
+__all__ = ["Turn"]
 
 _CONTINUE = "run `pulumi up` again, which continues"
 _PAUSE_SECONDS = 0.1
@@ -49,6 +49,7 @@ class Turn:
         self._error: MetalError | None = None
         self._has_changed = False
         self._revision = 0
+        self._members = {host.name for host in ctx.fleet.members(cluster)}
         self.is_requested = False
 
     def note_new_volumes(self) -> None:
@@ -86,11 +87,10 @@ class Turn:
 
     def give_way(self, stack: str) -> bool:
         """Let hosts go first, because the tasks of a stack wait for a node. Return False if waiting cannot help."""
-        members = [host.name for host in self._ctx.fleet.members(self._cluster)]
         with self._guard:
             self._stalled.add(stack)
             # A drain would disturb the other stacks, so the hosts get their chance after those stacks.
-            return bool(self._holders - self._stalled) or self._ctx.slots.give_way(self._cluster, members)
+            return bool(self._holders - self._stalled) or self._ctx.slots.give_way(self._cluster, self._members)
 
     def leave(self, stack: str) -> None:
         with self._guard:
@@ -138,11 +138,10 @@ class Turn:
     def _with_volumes(self) -> Iterator[Bound]:
         """Take the turn, unless this update has it, and keep the volumes on their hosts during the block."""
         ctx = self._ctx
-        members = {host.name for host in ctx.fleet.members(self._cluster)}
-        deadline = ctx.run.deadline(timeout(ctx, self._cluster) * len(members))
+        deadline = ctx.run.deadline(timeout(ctx, self._cluster) * len(self._members))
 
         def is_quiet() -> bool | Pending:
-            changing = ctx.slots.changing(members)
+            changing = ctx.slots.changing(self._members)
             return Pending(f"waiting for {names_in_short(changing)}") if changing else True
 
         while True:
@@ -150,24 +149,8 @@ class Turn:
             with self._binding() as bound:
                 with any_manager(ctx, self._cluster)() as api:
                     serving = {node.host for node in read_candidates(api) if node.open}
-                members |= serving
-                if ctx.slots.begin_release(self._cluster, members, serving):
+                self._members = self._members | serving  # with the hosts that leave
+                if ctx.slots.begin_release(self._cluster, self._members, serving):
                     yield bound
                     return
             wait_until(f"no host of {self._cluster} is being changed", is_quiet, deadline=deadline, next_step=_CONTINUE)
-
-
-@contextmanager
-def between_releases(ctx: Context, cluster: str, host: str) -> Iterator[None]:
-    """Take a turn for a change of a node that may stop tasks, and needs no rollout slot."""
-    try:
-        wait_until(
-            f"the release in {cluster} has ended",
-            lambda: ctx.slots.begin_drain(host),
-            deadline=ctx.run.deadline(timeout(ctx, cluster) + ctx.fleet.deadlines.job),
-            next_step=_CONTINUE,
-            host=host,
-        )
-        yield
-    finally:
-        ctx.slots.end_drain(host)

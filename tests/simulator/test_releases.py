@@ -10,6 +10,7 @@ import pytest
 from metalswarm.deployment import drift, steps
 from metalswarm.masking import keep_secrets
 from metalswarm.providers.docker_engine import DockerEngineProvider
+from metalswarm.providers.swarm_node import SwarmNodeProvider
 from tests.simulator import docker, test_guards
 from tests.simulator.site import MIGRATE, WEB, image_in, site
 from tests.simulator.test_guards import Start, User
@@ -300,3 +301,40 @@ def test_a_password_like_the_name_of_a_stack_garbles_no_name(user: User) -> None
     error = user.fails("version crashing; up")
     assert "service site_web: " in error
     assert "site_web now serves app:1" in error
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_a_release_awaits_a_label_that_replaces_the_one_of_its_old_tasks(
+    user: User, seed: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    user.world.clock.random.seed(seed)
+    user.simulation.stacks["site"]["services"]["web"]["deploy"]["placement"] = {
+        "constraints": ["node.labels.tier == web"]
+    }
+    user.succeeds("remove-stack a; up")
+    user.simulation.fleet["pools"]["web"]["labels"] = {"tier": "new"}
+    release_ahead_of_its_label(user, "workstation", monkeypatch)
+
+
+@pytest.mark.parametrize("seconds", [2, 14])
+def test_a_host_that_gets_another_purpose_is_not_drained_during_a_release(
+    user: User, seconds: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    take_down, states = SwarmNodeProvider.delete_remote, []
+
+    def leave_late(*given):
+        user.world.clock.spend(seconds)
+        take_down(*given)
+
+    def note_drain(change: str) -> None:
+        if "/update drain" in change:
+            states.append(user.world.swarm.service(WEB).get("UpdateStatus", {}).get("State"))
+
+    monkeypatch.setattr(SwarmNodeProvider, "delete_remote", leave_late)
+    pools, host = user.simulation.fleet["pools"], max(host.name for host, _ in user.world.containers(WEB))
+    pools["web"]["hosts"].remove(host)
+    pools["alone"] = {"purpose": "docker", "hosts": [host], "generation": 1}
+    user.world.on_change = note_drain
+    user.succeeds("version; up")
+    assert states == ["completed"]
+    assert running(user) == ["app:2"] * 2

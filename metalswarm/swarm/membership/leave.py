@@ -16,7 +16,7 @@ from metalswarm.docker.config import remove_swarm_port
 from metalswarm.docker.data import stranded_volumes
 from metalswarm.errors import Cancelled, ClusterError, MetalError, PlanRefused
 from metalswarm.host.service import observe_unit
-from metalswarm.locks import cluster_lock, timeout
+from metalswarm.locks import between_releases, cluster_lock, timeout
 from metalswarm.machine.fencing import connect_or_fence
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.image_supply.prefetch import images_before_drain
@@ -288,8 +288,10 @@ class _Leaver:
             elif step.act is LeaveAct.DRAIN:
                 self._prepare_drain(manager, node)
                 await_runs_on(self.ctx, self.spec.cluster, manager, node)
-                self.emptying = self.emptying or run.deadline(limits.drain)
-                take_work(self.ctx, self.spec, manager, node, deadline=self.emptying)
+                # A release would undo the placing of its replicas, and take their end for a failure of its version.
+                with between_releases(self.ctx, self.spec.cluster, self.host) if self.engine else nullcontext():
+                    self.emptying = self.emptying or run.deadline(limits.drain)
+                    take_work(self.ctx, self.spec, manager, node, deadline=self.emptying)
             elif step.act is LeaveAct.AWAIT_EMPTY:
                 # The manager may leave meanwhile. Then the next step asks another one, with the time that is left.
                 self.emptying = self.emptying or run.deadline(limits.drain)
