@@ -80,7 +80,8 @@ class _Failure:
         yield from (problem.what for problem in self._release.unreachable.values())
 
     def cures(self) -> Iterator[str]:
-        for name, state in self._release.failures.items():
+        # Services that wait for another one come after it.
+        for name, state in sorted(self._release.failures.items(), key=lambda item: not item[1].has_stated_cure):
             yield state.next_step or advise(self._swarm, name, state.cause)
         yield from (problem.next_step for problem in self._release.unreachable.values())
 

@@ -7,6 +7,7 @@ from typing import Any
 
 from metalswarm.cluster.scheduled_job import time_limit_of
 from metalswarm.context import Context
+from metalswarm.swarm.redundancy.observe import minimum_of
 from metalswarm.swarm.tasks.listing import service_of
 from metalswarm.swarm.tasks.placement import MONITOR_SECONDS, update_seconds
 from metalswarm.swarm.tasks.service_state import is_job
@@ -36,9 +37,23 @@ def _monitor(entry: Mapping[str, Any]) -> float:
 
 def seconds_until_rollback(entry: Mapping[str, Any]) -> float:
     """Return how long a new task may fail its health check before Swarm rolls the update back; 0 if it would not."""
-    check = entry["Spec"]["TaskTemplate"].get("ContainerSpec", {}).get("Healthcheck")
     rolls_back = (entry["Spec"].get("UpdateConfig") or {}).get("FailureAction") == "rollback"
-    if not (check and rolls_back and "PreviousSpec" in entry):
+    return _seconds_until_unhealthy(entry) if rolls_back and "PreviousSpec" in entry else 0.0
+
+
+def patient_services(entries: Collection[Mapping[str, Any]], stall: float) -> set[str]:
+    """Return the IDs of the services whose stuck tasks would hold up the common wait for all of them for long.
+
+    If Swarm ends such a task soon, its verdict and its rollback are worth the wait.
+    """
+    replicated = {entry["ID"] for entry in entries if minimum_of(entry)}
+    if not replicated and all(seconds_until_rollback(entry) <= 2 * stall for entry in entries):
+        return set()
+    return replicated | {entry["ID"] for entry in entries if _seconds_until_unhealthy(entry) > 2 * stall}
+
+
+def _seconds_until_unhealthy(entry: Mapping[str, Any]) -> float:
+    if not (check := entry["Spec"]["TaskTemplate"].get("ContainerSpec", {}).get("Healthcheck")):
         return 0.0
     attempt = sum(float(check.get(key) or 0) / _NANO or _CHECK_SECONDS for key in ("Interval", "Timeout"))
     return float(check.get("StartPeriod") or 0) / _NANO + int(check.get("Retries") or _CHECK_RETRIES) * attempt

@@ -26,6 +26,7 @@ from metalswarm.swarm.supervision.arrivals import joining_hosts
 from metalswarm.swarm.supervision.durations import (
     job_seconds,
     own_update_seconds,
+    patient_services,
     seconds_until_rollback,
     watch_seconds,
 )
@@ -145,6 +146,11 @@ class _Watch:
         if self.phase_since < 0 or state.phase is not self.state.phase:
             self.phase_since = self.serving_since if state.phase is Phase.RUNS else now
 
+    @property
+    def may_be_stuck(self) -> bool:
+        is_unhealthy = any(one.health is not Health.HEALTHY for one in self.checkups)
+        return (self.is_patient and is_unhealthy) or needs_person(self.checkups)
+
     def give_up(self) -> None:
         self.state = replace(self.state, phase=Phase.FAILS)
 
@@ -157,7 +163,8 @@ class _Watch:
         stuck = with_conditions(self.checkups) or [one for one in self.checkups if one.health is not Health.HEALTHY]
         cure = stated_cure(stuck) or look_into(self.name, {one.host for one in stuck})
         cause = "; ".join(one.standstill for one in stuck)
-        return replace(self.state, problem=problem, cause=cause, next_step=with_longer_wait(cure, stuck))
+        step, is_stated = with_longer_wait(cure, stuck), bool(stated_cure(stuck))
+        return replace(self.state, problem=problem, cause=cause, next_step=step, has_stated_cure=is_stated)
 
 
 class _Watches:
@@ -179,14 +186,14 @@ class _Watches:
         self._progress_at = ctx.run.clock()
         self._cluster = cluster
         self._errors = TaskErrors(ctx)
+        patient = patient_services(entries, ctx.fleet.deadlines.stall)
         self._services = {
             str(entry["ID"]): _Watch(
                 name := str(entry["Spec"]["Name"]),
                 watch_seconds(entry),
                 _attempts(entry),
                 is_proved=name in unchanged,
-                # Otherwise Swarm's own verdict, with its rollback, is worth the wait.
-                is_patient=bool(minimum_of(entry)) or seconds_until_rollback(entry) > 2 * ctx.fleet.deadlines.stall,
+                is_patient=entry["ID"] in patient,
             )
             for entry in entries
         }
@@ -263,10 +270,10 @@ class _Watches:
         # Two stacks that stand still must not wait for each other.
         self._company.is_starting &= patience.seconds < 2 * limits.stall
         at_least = limits.job if self._company.others_start() else 0.0
-        for watch in left:
-            is_stuck = watch.is_patient and any(one.health is not Health.HEALTHY for one in watch.checkups)
-            if (is_stuck or needs_person(watch.checkups)) and patience.is_over(watch.checkups, at_least):
-                watch.stop_waiting(patience.verdict(watch.checkups))
+        if patience.is_over(checkups, at_least):
+            for watch in left:
+                if watch.may_be_stuck:
+                    watch.stop_waiting(patience.verdict(watch.checkups))
 
     def _enforce_time_limit(self, api: DockerApi, watch: _Watch, entry: Mapping[str, Any], now: float) -> None:
         """Stop a job whose time is over. The time begins with its first container, and includes all attempts."""

@@ -76,7 +76,8 @@ class ServiceState:
     :ivar running: number of tasks that run or have done their work.
     :ivar wanted: number of tasks that the service should have.
     :ivar awaited: host that has the service's data and takes no tasks; empty if that is not the cause.
-    :ivar next_step: only if it does not follow from the cause, as when the service states its own cure.
+    :ivar next_step: only if it does not follow from the cause, as for a start that stands still.
+    :ivar has_stated_cure: that step comes from its health check.
     """
 
     phase: Phase
@@ -86,6 +87,7 @@ class ServiceState:
     wanted: int = 0
     awaited: str = ""
     next_step: str = ""
+    has_stated_cure: bool = False
 
     def __str__(self) -> str:
         if self.awaited:

@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from metalswarm.cluster.statement import Statement
 from metalswarm.settings.sections.limits import Deadlines
 from metalswarm.swarm.health.checkup import Checkup
 from metalswarm.swarm.health.state import Health
@@ -240,6 +241,45 @@ def test_a_task_that_never_becomes_healthy_gives_its_last_check(monkeypatch: pyt
         clock.now += 10
         assert services._awaited(watches.look(swarm)) == "web (health check on n1: curl: (7) Failed to connect)"
         assert "curl: (7) Failed to connect" in watches.failures()["web"].cause
+
+
+def starting_for_a_day(swarm: Swarm, monkeypatch: pytest.MonkeyPatch, **stated: Statement) -> None:
+    """Start each service, of which `db` has a minimum. Swarm gives all but `web` a day."""
+    entries = swarm.services()
+    for entry in entries:
+        seconds = 60 if entry["ID"] == "web" else 86400
+        entry["Spec"]["TaskTemplate"] = {"ContainerSpec": {"Healthcheck": {"StartPeriod": seconds * 10**9}}}
+        entry["Spec"]["Labels"] = {"metalswarm.min-replicas": "1"} if entry["ID"] == "db" else {}
+        swarm.add(entry["ID"], "starting")
+
+    def read(_: Any, hosts: dict[str, str]) -> list[Checkup]:
+        return [Checkup(id_, id_[:-1], "n1", Health.STARTING, stated.get(id_[:-1], Statement())) for id_ in hosts]
+
+    monkeypatch.setattr(swarm, "services", lambda: entries)
+    monkeypatch.setattr(activity, "read_checkups", read)
+
+
+def test_a_standstill_ends_the_wait_for_all_services_that_swarm_would_not_end(monkeypatch: pytest.MonkeyPatch) -> None:
+    swarm, clock = Swarm("db", "proxy", "web"), Clock()
+    starting_for_a_day(swarm, monkeypatch)
+    with watching(swarm, clock) as watches:
+        assert [look(watches, swarm, clock, seconds) for seconds in (1, 290)] == [["db", "proxy", "web"]] * 2
+        assert look(watches, swarm, clock, 20) == ["web"]
+        assert "made no progress" in watches.failures()["proxy"].problem
+        assert swarm.forced == []
+
+
+def test_a_decision_is_shown_at_once_and_ends_the_wait_for_dependent_services(monkeypatch: pytest.MonkeyPatch) -> None:
+    swarm, clock = Swarm("app", "db"), Clock()
+    starting_for_a_day(swarm, monkeypatch, db=Statement("no primary", True, "run `promote`"))
+    with watching(swarm, clock) as watches:
+        look(watches, swarm, clock)
+        clock.now += 10
+        assert services._awaited(watches.look(swarm)).startswith(
+            "db (on n1, a person must decide: no primary; run `pro"
+        )
+        assert look(watches, swarm, clock, 60) == []
+        assert watches.failures()["db"].next_step == "run `promote`"
 
 
 def test_a_new_task_that_has_passed_its_health_check_is_not_monitored(monkeypatch: pytest.MonkeyPatch) -> None:
