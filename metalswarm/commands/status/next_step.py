@@ -129,8 +129,7 @@ def _steps(found: Findings) -> Iterator[str]:
         # This step hides those below, and the rollout may wait for a host that only a refresh repairs.
         yield f"{UP}, which brings {names} to the present configuration: {why}"
     yield _switched(hosts)
-    # Its repair loses nothing, and may make a decision needless.
-    yield from (host.swarm.next_step for host in hosts if host.swarm.state.endswith(NO_OVERLAY))
+    yield _lost_overlay(hosts)  # its repair loses nothing, and may make a decision needless
     yield _decision(found)
     yield from _silent(hosts)
     # Without its BMC, nothing tells why a host is unreachable.
@@ -155,6 +154,13 @@ def _lost_quorum(found: Findings) -> Iterator[str]:
             f"run `metalswarm recover {cluster}`. It continues with the servers that are left. Before that, repair "
             f"{names_in_short(gone)} if you can: what only these hosts have stored is lost"
         )
+
+
+def _lost_overlay(hosts: Sequence[HostStatus]) -> str:
+    """Return the step for a host without the overlay network. A fault of its engine may be the cause."""
+    cut_off = [host for host in hosts if host.swarm.state.endswith(NO_OVERLAY)]
+    steps = [host.engine.next_step for host in cut_off if host.engine.good is False]
+    return next(filter(None, [*steps, *(host.swarm.next_step for host in cut_off)]), "")
 
 
 def _switched(hosts: Sequence[HostStatus]) -> str:

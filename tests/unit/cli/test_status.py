@@ -188,6 +188,13 @@ def test_an_update_that_waits_for_a_person_is_not_awaited(asked) -> None:
     ]
 
 
+def test_a_fault_of_the_engine_is_cured_before_the_overlay_that_it_may_have_broken() -> None:
+    cut_off = replace(N1, swarm=Check("leader, no overlay", False, "", "run the doctor"))
+    broken = replace(cut_off, host="n2", engine=Check("no IP forwarding", False, "", "switch it on"))
+    assert FleetStatus({"n1": cut_off}).next_step == "run the doctor"
+    assert FleetStatus({"n1": cut_off, "n2": broken}).next_step == "switch it on"
+
+
 def test_hosts_with_the_same_problem_share_a_line(asked) -> None:
     leaderless = Check("no answer", False, "no server of the Consul cluster blue knows a leader", "repair the servers")
     hosts = [replace(N1, host=name, consul=leaderless) for name in ("n10", "n2")]
