@@ -6,6 +6,7 @@ import os
 import re
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Annotated, Any
@@ -13,7 +14,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from metalswarm.cli.arguments import check_name
-from metalswarm.errors import InputError
+from metalswarm.errors import InputError, SettingsError
 from metalswarm.local.local_files import create_files, refuse_existing
 from metalswarm.local.manual import settings_page
 from metalswarm.paths import path_exists
@@ -364,7 +365,17 @@ def _load(stack_file: Path) -> tuple[list[str], Fleet | None]:
     if not (files := server_list.inventories_of(stack_file, root)):
         return [], None
     owner = f"{project_name(root)}/{_stack_of(stack_file)}"
-    return files, load_stack_file(stack_file, root=root, owner=owner, decrypt=decrypt_settings)
+
+    @cache
+    def running() -> set[str]:
+        from metalswarm.project.stack import Stack
+
+        try:
+            return Stack(_stack_of(stack_file), root).unencrypted()
+        except SettingsError:  # this command may be about to create the stack
+            return set()
+
+    return files, load_stack_file(stack_file, root=root, owner=owner, decrypt=decrypt_settings, unencrypted=running)
 
 
 def _check_same(request: _Request) -> None:

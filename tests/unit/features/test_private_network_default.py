@@ -13,6 +13,7 @@ import pytest
 import yaml
 from typer.testing import CliRunner
 
+from metalswarm.cli import init
 from metalswarm.cli.validate import app
 from metalswarm.cluster.quorum import membership, refusals
 from metalswarm.features.private_network.files import RULES_UNIT, UNITS
@@ -89,7 +90,7 @@ def test_a_released_cluster_stays_as_it_is_when_it_gets_a_public_host() -> None:
 
 
 @pytest.mark.integration
-def test_validate_knows_from_the_state_that_a_cluster_runs_without_one(
+def test_validate_and_init_know_from_the_state_that_a_cluster_runs_without_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, pulumi_bin: Path
 ) -> None:
     """Only a private network would refuse this MTU."""
@@ -99,10 +100,11 @@ def test_validate_knows_from_the_state_that_a_cluster_runs_without_one(
         monkeypatch.setenv(f"PULUMI_{name}", str(value))
     monkeypatch.setenv("PULUMI_CONFIG_PASSPHRASE", "right")
     fleet = {
-        "inventory": [{"hosts": {"n1": PUBLIC | {"bmc": "none"}}}],
+        "inventory": ["hosts.yaml"],
         "clusters": {"blue": {"managers": ["n1"], "swarm": {"mtu": 1500}}},
         "pools": {"core": {"cluster": "blue", "hosts": ["n1"]}},
     }
+    Path("hosts.yaml").write_text(yaml.safe_dump({"hosts": {"n1": PUBLIC | {"bmc": "none"}}}))
     Path("Pulumi.yaml").write_text("name: shop\nruntime: python\n")
     Path("Pulumi.dev.yaml").write_text(yaml.safe_dump({"config": {"metalswarm:fleet": fleet}}))
 
@@ -119,6 +121,9 @@ def test_validate_knows_from_the_state_that_a_cluster_runs_without_one(
     Path("state.json").write_text(json.dumps(state))
     ask_pulumi(tmp_path, "stack", "import", "--file", "state.json")
     assert validate() == (0, False)
+    _, loaded = init._load(tmp_path / "Pulumi.dev.yaml")
+    assert loaded
+    assert not loaded.clusters["blue"].private_network
 
 
 def test_a_cluster_that_loses_its_last_public_address_is_told_how_to_keep_it() -> None:
