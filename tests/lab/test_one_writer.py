@@ -8,7 +8,6 @@ from metalswarm.features.one_writer.plan import PATH
 from tests.lab.backups import says
 from tests.lab.database import DB, database_stack
 from tests.lab.labs import small_lab
-from tests.lab.stack import failure
 from tests.lab.two_pools import two_pools
 from tests.waiting import wait_for
 
@@ -103,7 +102,7 @@ def test_a_default_runtime_must_call_the_wrapper(pulumi_bin):
         daemon, program = stack.fleet["docker"]["daemon"], "/usr/local/bin/passing"
         daemon["runtimes"] = {"direct": {"path": "/usr/sbin/runc"}, "passing": {"path": program}}
         daemon["default-runtime"] = "direct"
-        assert "default runtime direct does not call runc" in failure(stack.up(), "n1", "DockerEngine")
+        assert "default runtime direct does not call runc" in stack.up().expect(ok=False).output
 
         stack.ssh("n1", f"""printf '#!/bin/sh\\nexec runc "$@"\\n' >{program}; chmod +x {program}""")
         daemon["default-runtime"] = "passing"
