@@ -108,6 +108,8 @@ class History:
 
     def check_dispensable(self, host: str, seen: str) -> None:
         """Refuse to lose a repository that cannot be read, unless each bound volume has a backup in another one."""
+        if not self.cluster.has_stacks:
+            return  # it has only the cluster's state, of which the leader takes a new backup
         with ReachableManagers(self.ctx, "", peers=self.cluster.hosts).open(None) as manager:
             bindings = read_bindings(manager[0]) if manager else None
         if bindings is None:
