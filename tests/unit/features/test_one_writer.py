@@ -1,5 +1,6 @@
 """The wrapper of runc, with the files and answers of Docker 26.1, and its life on a host."""
 
+import fcntl
 import json
 import os
 import subprocess
@@ -126,6 +127,17 @@ def test_it_waits_for_a_task_that_has_just_passed_the_wrapper(engine):
     engine.list(NEW, "old|created|shop_db.1.old")
     engine.write("state-old", '{\n  "status": "created"\n}')
     assert not engine.starts_at_once()
+
+
+def test_a_command_that_locks_its_volume_does_not_block_the_wrapper(engine):
+    engine.write(engine.data / "volumes/shop_data/_data/rows", "")
+    engine.list(NEW)
+    directory = os.open(engine.data / "volumes/shop_data/_data", os.O_RDONLY)
+    try:
+        fcntl.flock(directory, fcntl.LOCK_EX)
+        assert engine.starts_at_once()
+    finally:
+        os.close(directory)
 
 
 def test_a_pinned_service_waits(engine):
