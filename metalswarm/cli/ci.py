@@ -19,6 +19,7 @@ from metalswarm.commands.review.markdown import fenced
 from metalswarm.errors import InputError, MetalError
 from metalswarm.paths import path_exists
 from metalswarm.project.git import AS_CI, add_git_setting, git
+from metalswarm.project.official_compose import provide_compose
 from metalswarm.project.official_pulumi import install_pulumi
 from metalswarm.project.process import METALSWARM, run
 from metalswarm.project.pulumi_cli import project_folder, pulumi_path
@@ -81,6 +82,7 @@ def ci(
     # Containers often forbid bytecode. Each process of a run would then compile every module again.
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     install_pulumi()
+    provide_compose()
     steps = _Steps(folder, end)
     failed = 0
     for done, name in enumerate(names, 1):

@@ -9,11 +9,12 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 import httpx
+import typer
 
 from metalswarm.compose.projects.program import downloaded_compose, find_compose
 from metalswarm.errors import MetalError
 
-__all__ = ["VERSION", "install_compose"]
+__all__ = ["VERSION", "install_compose", "provide_compose"]
 
 VERSION = "5.5.1"
 _URL = f"https://github.com/docker/compose/releases/download/v{VERSION}/docker-compose-{{}}"
@@ -26,6 +27,16 @@ _BUILDS = {
 }
 _SILENCE_SECONDS, _SECONDS = 10, 600
 _INSTALL = "install Docker Compose 2.26 or newer, as https://docs.docker.com/compose/install/ explains"
+
+
+def provide_compose() -> None:
+    """Download Docker Compose if this machine has none. Not every stack needs it, so a failure stops nothing."""
+    if find_compose() is None:
+        typer.echo(f"downloading Docker Compose {VERSION}", err=True)
+        try:
+            install_compose()
+        except MetalError as error:
+            typer.echo(f"{error}\nCompose files that need it are refused until then.", err=True)
 
 
 def install_compose() -> None:

@@ -13,7 +13,7 @@ from tests.engine.ci import Checkout
 from tests.unit.review.github import Github, serve
 from tests.waiting import wait_for
 
-pytestmark = pytest.mark.engine
+pytestmark = [pytest.mark.engine, pytest.mark.usefixtures("compose_bin")]  # `ci` would download it
 
 
 @pytest.fixture(scope="module")

@@ -14,7 +14,7 @@ from tests.engine.ci import Checkout
 from tests.engine.project import CHECKOUT
 from tests.unit.review.github import Github, serve
 
-pytestmark = pytest.mark.engine
+pytestmark = [pytest.mark.engine, pytest.mark.usefixtures("compose_bin")]  # `ci` would download it
 
 _PROGRAM = (".envrc", "components", "lab", "metalswarm", "providers", "pyproject.toml", "requirements.lock", "tools")
 

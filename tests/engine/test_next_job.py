@@ -12,7 +12,7 @@ import pytest
 from tests.engine.project import Project
 from tests.package import build, copy_sources
 
-pytestmark = pytest.mark.engine
+pytestmark = [pytest.mark.engine, pytest.mark.usefixtures("compose_bin")]  # `ci` would download it
 
 
 @pytest.fixture(scope="module")

@@ -13,7 +13,7 @@ from metalswarm.commands.review.markdown import LIMIT
 from tests.engine.ci import Checkout
 from tests.unit.review.github import Github, serve
 
-pytestmark = pytest.mark.engine
+pytestmark = [pytest.mark.engine, pytest.mark.usefixtures("compose_bin")]  # `ci` would download it
 
 GOLDEN = Path(__file__).parents[1] / "golden" / "comment"
 PULL = 12

@@ -13,6 +13,7 @@ from tests.engine.ci import Checkout
 from tests.unit.review.github import Github, serve
 
 pytestmark = [
+    pytest.mark.usefixtures("compose_bin"),
     pytest.mark.engine,
     pytest.mark.skipif(not has_docker(), reason="needs the docker command, version 23 or newer"),
 ]

@@ -51,7 +51,7 @@ class Reading:
 
 
 def downloaded_compose() -> Path:
-    """Return where `metalswarm init --setup` and `make demo` put Docker Compose on a machine without it."""
+    """Return where `init --setup`, `ci` and `make demo` put Docker Compose on a machine without it."""
     return Path(user_cache(), "bin", "docker-compose")
 
 

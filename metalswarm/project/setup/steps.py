@@ -8,10 +8,9 @@ from collections.abc import Mapping, Sequence
 import typer
 
 from metalswarm.commands.status.last_update import was_updated
-from metalswarm.compose.projects.program import find_compose
 from metalswarm.errors import MetalError
 from metalswarm.project.new_project import LOAD_ENVRC, PROGRAM_SECRETS
-from metalswarm.project.official_compose import VERSION, install_compose
+from metalswarm.project.official_compose import provide_compose
 from metalswarm.project.pulumi_cli import typed_in
 from metalswarm.project.setup.backend import ensure_stack
 from metalswarm.project.setup.bmcs import check_bmcs
@@ -23,7 +22,7 @@ from metalswarm.settings.access import Access
 from metalswarm.settings.secrets.credentials import secret_names
 from metalswarm.settings.spec import Fleet
 
-__all__ = ["provide_compose", "set_up"]
+__all__ = ["set_up"]
 
 
 def set_up(
@@ -71,16 +70,6 @@ def set_up(
     typer.echo("\n  ".join(["\nKeep copies of these in a safe place:", *kept]))
     if failures:
         raise typer.Exit(1)
-
-
-def provide_compose() -> None:
-    """Download Docker Compose if this machine has none. Not every stack needs it, so a failure stops nothing."""
-    if find_compose() is None:
-        typer.echo(f"downloading Docker Compose {VERSION}")
-        try:
-            install_compose()
-        except MetalError as error:
-            typer.echo(f"{error}\nCompose files that need it are refused until then.", err=True)
 
 
 def _running(fleet: Fleet | None, profile: str) -> list[Access]:

@@ -13,6 +13,8 @@ from typer.testing import CliRunner
 
 from metalswarm.cli import ci as ci_command
 
+pytestmark = pytest.mark.usefixtures("compose_bin")  # `ci` would download it
+
 # Instead of the one that makes an environment.
 _SCRIPT = """\
 #!/bin/sh
@@ -87,9 +89,10 @@ def test_a_failed_stack_holds_back_the_next_ones_on_request(branch: Path, monkey
     tried = []
     monkeypatch.chdir(branch)
     monkeypatch.setattr(ci_command, "install_pulumi", lambda: None)
+    monkeypatch.setattr(ci_command, "provide_compose", lambda: tried.append("Compose"))
     monkeypatch.setattr(ci_command, "_trust_checkout", lambda: None)
     monkeypatch.setattr(ci_command._Steps, task, lambda self, stack: tried.append(stack) or 1)
     monkeypatch.setenv("PYTHONDONTWRITEBYTECODE", "")
     ended = CliRunner().invoke(ci_command.app, [task, "staging", "prod"], env={"METALSWARM_STOP_ON_FAILURE": "true"})
-    assert (ended.exit_code, tried) == (1, done)
+    assert (ended.exit_code, tried) == (1, ["Compose", *done])
     assert ("because staging has failed: prod" in ended.output) == (task == "deploy")

@@ -1,4 +1,4 @@
-"""`init --setup` gives Docker Compose to a machine without it. A local server stands in for Docker's releases."""
+"""A machine without Docker Compose gets it. A local server stands in for Docker's releases."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ import pytest
 from metalswarm.compose.projects import program
 from metalswarm.compose.projects.program import downloaded_compose, find_compose
 from metalswarm.project import official_compose
-from metalswarm.project.setup.steps import provide_compose
+from metalswarm.project.official_compose import provide_compose
 from tests.unit.compose.projects import db, prepare, services
 
 PATH = os.environ["PATH"]
@@ -50,9 +50,9 @@ def test_it_is_downloaded_once(release: Path, monkeypatch: pytest.MonkeyPatch, c
     pin(monkeypatch, PROGRAM)
     provide_compose()
     assert find_compose() == str(downloaded_compose())
-    assert "downloading Docker Compose" in capsys.readouterr().out
+    assert "downloading Docker Compose" in capsys.readouterr().err
     provide_compose()
-    assert not capsys.readouterr().out
+    assert not capsys.readouterr().err
 
 
 def test_the_download_reads_a_stack(compose_bin: Path, release: Path, monkeypatch: pytest.MonkeyPatch) -> None:
