@@ -15,14 +15,11 @@ from pulumi.dynamic import CheckFailure, CheckResult, Resource
 
 from metalswarm.actions import Line
 from metalswarm.cluster.diff import plain
-from metalswarm.compose.builds.withholding import lost_build_files
-from metalswarm.compose.consul import untrusted_rotations
-from metalswarm.compose.previews.first_start import ignored_passwords
+from metalswarm.compose.previews.first_start import databases_in
 from metalswarm.compose.previews.handovers import describe_handovers
 from metalswarm.compose.previews.image_data import describe_unasked_images
-from metalswarm.compose.previews.unasked import lost_dotenvs, unasked_changes
-from metalswarm.compose.previews.volume_drivers import ignored_drivers
 from metalswarm.deployment.record import Record, plans_in, services_in, stack_of, with_consul_in
+from metalswarm.deployment.refusals import LastStacks
 from metalswarm.deployment.stopped import describe_retry, describe_stopped, retried_in
 from metalswarm.errors import MetalError, PlanRefused
 from metalswarm.machine.plan import OFF
@@ -52,20 +49,13 @@ class DockerStacksProvider(HostResource):
         return super().check(olds, news)
 
     def validate(self, olds: dict[str, Any], news: dict[str, Any]) -> list[CheckFailure]:
-        last, now = plans_in(olds), plans_in(news)
-        refusals = (
-            *lost_dotenvs(last, now),
-            *unasked_changes(last, now),
-            *lost_build_files(last, now),
-            *untrusted_rotations(str(news["cluster"]), last, now),
-            *ignored_passwords(str(news["cluster"]), last, now, plain(news).get("new_passwords", ())),
-            *ignored_drivers(last, now),
-        )
+        """`FleetPlan` has refused the same before any host has changed, unless it could not read the state."""
+        refusals = LastStacks(str(news["cluster"]), olds).refusals(plans_in(news), plain(news).get("new_passwords", ()))
         return [CheckFailure("", refusal) for refusal in refusals]
 
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
         from metalswarm.compose.syntax.names import HTTPS, PORTAINER
-        from metalswarm.deployment.deploy import deploy_stacks
+        from metalswarm.deployment.deploy import deploy_stacks, read_plans
         from metalswarm.deployment.image_volumes import image_notes
         from metalswarm.features.https.gate import RouteGate
         from metalswarm.features.https.release import prepare_managers, provide_certificates, refuse_relayed_ranges
@@ -78,8 +68,8 @@ class DockerStacksProvider(HostResource):
             wait_formed(process.ctx(str(props["owner"])), str(props["cluster"]))
         volumes = ClusterVolumes(process.ctx(str(props["owner"])), str(props["cluster"]), process.warn)
         last = self._record(before, props)
-        record = last.beginning(props)
         gate = partial(RouteGate, cluster=str(props["cluster"]), root=Path.cwd(), warn=process.warn)
+        record, plans = last.beginning(props), plans_in(props)
 
         @contextmanager
         def binding() -> Iterator[Mapping[str, Collection[str]]]:
@@ -108,6 +98,11 @@ class DockerStacksProvider(HostResource):
             return record if record.image_volumes is None else replace(record, image_volumes=names)
 
         try:
+            if not all("services" in plan for plan in plans.values()):  # this machine has no `docker` command
+                plans = read_plans(process.ctx(str(props["owner"])), str(props["cluster"]), Path.cwd())
+                LastStacks(str(props["cluster"]), before, before).refuse_passwords(
+                    plans, props.get("new_passwords", ())
+                )
             record = replace(record, image_volumes=volumes.name_anonymous())
             refuse_relayed_ranges(process.ctx(str(props["owner"])), str(props["cluster"]), Path.cwd())
             services = deploy_stacks(
@@ -132,7 +127,8 @@ class DockerStacksProvider(HostResource):
                 raise
             raise Unfinished(str(error), id_=self.identity(props), outputs=with_image_volumes().outputs()) from error
         names = with_image_volumes().image_volumes
-        return {"deployed": services, "services": services, "marked": True, "image_volumes": names}
+        outputs = {"deployed": services, "services": services, "marked": True, "image_volumes": names}
+        return outputs | ({"databases": databases} if (databases := databases_in(plans, names or {})) else {})
 
     def attempt(self, before: dict[str, Any], props: dict[str, Any]) -> dict[str, Any]:
         return self._record(before, props).beginning(props).outputs()
@@ -206,7 +202,8 @@ class DockerStacks(Resource, module="metalswarm", name="DockerStacks"):
     services and stacks of updates that have failed since; `stopped`, the stacks whose version has failed; `failed`,
     those versions by service. :class:`Record` reads them. `unsupplied` has the hosts that lacked a built image at the
     last refresh, and `wrong_tokens` the stacks whose token Consul lacked. After a failure, `has_tokens` says that
-    Consul may have some. `image_volumes` has the volumes that the images of the services declare.
+    Consul may have some. `image_volumes` has the volumes that the images of the services declare. `databases` has
+    digests of their passwords, which the `plan` of a machine without the `docker` command lacks.
     """
 
     def __init__(self, name: str, props: dict[str, Any], opts: pulumi.ResourceOptions | None = None) -> None:

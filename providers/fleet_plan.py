@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Collection, Mapping
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
@@ -51,7 +52,7 @@ from metalswarm.providers.resource import HostResource
 from metalswarm.rollout.disks import reinstalled_hosts
 from metalswarm.runtime.provider.other_stacks import compare_with_other_stacks
 from metalswarm.runtime.provider.process import process
-from metalswarm.runtime.provider.stack_state import find_empty, has_swarm
+from metalswarm.runtime.provider.stack_state import find_empty, has_swarm, read_stacks_state
 from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.secrets.secrecy import Secrecy
 from metalswarm.settings.secrets.seeds import refuse_older_seed, split_number
@@ -59,6 +60,7 @@ from metalswarm.settings.spec import Fleet
 
 if TYPE_CHECKING:
     from metalswarm.context import Context
+    from metalswarm.deployment.refusals import LastStacks
 
 __all__ = ["FleetPlan"]
 
@@ -107,6 +109,7 @@ class FleetPlanProvider(HostResource):
             refused += [CheckFailure("", refusal_text(name, refusal, rules)) for refusal in judged.refused]
         again = reinstalled_hosts(old, new)
         refused += [CheckFailure("", reason) for feature in FEATURES for reason in feature.refusals(*fleets, again)]
+        refused += _refused_stacks(new.fleet, plain(news).get("plans", {}) if olds else {})
         kept: dict[str, Any] = {name: news[name] for name in ("owner", "secrecy") if name in news}
         kept[RELEASE] = this_release()
         # For policy packs, which see only the inputs.
@@ -148,7 +151,8 @@ class FleetPlanProvider(HostResource):
         marks = seed_outputs(ctx.fleet, ctx.credentials)
         if not old.fleet.clusters:
             return {"contents": {}, "observed": {}, **marks, **({} if before else _recover_consents(ctx))}
-        check_stacks(ctx, old.fleet.clusters, Path.cwd())
+        for cluster, plans in check_stacks(ctx, old.fleet.clusters, Path.cwd()).items():
+            _last_stacks(ctx.fleet, cluster).refuse_passwords(plans, ctx.fleet.limits.new_passwords)
         _look_again(ctx, before, old.fleet, new.fleet)
         _refuse_held_rotation(ctx, old.fleet)
         reinstalled = reinstalled_hosts(old, new)
@@ -187,6 +191,21 @@ class FleetPlanProvider(HostResource):
     def _changing(self, *_: object) -> AbstractContextManager[dict[str, Any]]:
         """Note nothing: after a killed run there is nothing to repeat."""
         return nullcontext({})
+
+
+def _refused_stacks(fleet: Fleet, plans: Mapping[str, str]) -> list[CheckFailure]:
+    """Refuse now what `DockerStacks` would. Without a preview, its check comes after the hosts have changed."""
+    return [
+        CheckFailure("", refusal)
+        for cluster, plan in plans.items()
+        for refusal in _last_stacks(fleet, cluster).refusals(json.loads(plan), fleet.limits.new_passwords)
+    ]
+
+
+def _last_stacks(fleet: Fleet, cluster: str) -> LastStacks:
+    from metalswarm.deployment.refusals import LastStacks
+
+    return LastStacks(cluster, *read_stacks_state(fleet.owner).get(cluster, ({}, {})))
 
 
 def _with_used_consents(last: Plan, wanted: Plan) -> tuple[Plan, ...]:
@@ -284,7 +303,8 @@ def _refuse_held_rotation(ctx: Context, old: Fleet) -> None:
 class FleetPlan(Resource, module="metalswarm", name="FleetPlan"):
     """Inputs: those of :class:`metalswarm.cluster.fleet_plan.FleetPlan`. Outputs: `contents` (of each cluster, as last
     seen), `observed` (the same with names and time) and `seed_mark` (see :func:`seed_outputs`). States of release
-    4067d1b have `clusters` and `hosts` instead of `settings`.
+    4067d1b have `clusters` and `hosts` instead of `settings`. The input `plans` of the Docker stacks is only checked,
+    and not stored.
 
     The preview refuses an unsafe change and gives the reason.
     """

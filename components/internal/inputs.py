@@ -178,8 +178,10 @@ def fleet_plan_inputs(fleet: Fleet, secrets: Mapping[str, Secrets] | None = None
     :param secrets: result of :func:`read_secrets`.
     """
     hosts_registered.set()
-    stacks = {name: found.stacks for name, found in (secrets or {}).items() if isinstance(found, StackSecrets)}
-    return {"owner": fleet.owner, **encode(FleetPlan.of(fleet, stacks=stacks))}
+    read = {name: found for name, found in (secrets or {}).items() if isinstance(found, StackSecrets)}
+    plan = FleetPlan.of(fleet, stacks={name: found.stacks for name, found in read.items()})
+    plans = {name: json.dumps(found.plan) for name, found in read.items()}
+    return {"owner": fleet.owner, **encode(plan), **({"plans": plans} if plans else {})}
 
 
 def swarm_rotation(cluster: ClusterSpec) -> dict[str, int]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Annotated
@@ -18,10 +19,12 @@ from metalswarm.compose.prepare import Prepared, prepare_stacks
 from metalswarm.compose.syntax.names import UNREAD_SECRET
 from metalswarm.errors import SettingsError
 from metalswarm.masking import masked
+from metalswarm.paths import is_file
 from metalswarm.project.encrypted_settings import decrypt_settings
-from metalswarm.project.pulumi_cli import find_project
+from metalswarm.project.pulumi_cli import find_project, project_name
 from metalswarm.settings.spec import Fleet
 from metalswarm.settings.validate import Checked, validate_files
+from metalswarm.volumes.records.known import read_known
 
 app = typer.Typer(pretty_exceptions_enable=False)
 
@@ -29,6 +32,7 @@ _NO_DOCKER = (
     "The docker command is missing here, so a manager checks the services before an update. "
     "To check them here, install version 23 or newer; it needs no engine"
 )
+_UNASKED = "# A volume that an image declares appears after an update has found it. Its service then stops first."
 
 
 @app.command(
@@ -60,12 +64,8 @@ def validate(
         _echo(f"{file.path}: {error or file.says}", err=show or error is not None)
         for note in (note for stacks in prepared.values() for note in stacks.notes):
             _echo(f"  {note}", err=show)
-        for cluster, stacks in prepared.items() if show else ():
-            for source in stacks.sources:
-                text = yaml.safe_dump(
-                    shown_document(source, stacks.normal[source.name]), sort_keys=False, allow_unicode=True
-                )
-                _echo(f"---\n# Docker stack {source.name} of cluster {cluster}\n{text}", nl=False)
+        if show and file.fleet:
+            _show(file.fleet, file.root, prepared)
     for claim in claims:
         _echo(claim, err=True)
     failed |= _compare_stacks(checked)
@@ -74,6 +74,23 @@ def validate(
         _echo(_NO_DOCKER)
     if failed:
         raise typer.Exit(1)
+
+
+def _show(fleet: Fleet, root: Path, prepared: Mapping[str, Prepared]) -> None:
+    """Print the documents, with the images' volumes that the data directory has from the last update."""
+    # The check names the project after its directory, but an update names its records after the project.
+    project, _, stack = fleet.owner.partition("/")
+    if project == root.resolve().name and is_file(root / "Pulumi.yaml"):
+        fleet = replace(fleet, owner=f"{project_name(root)}/{stack}")
+    for id_, cluster in fleet.clusters.items():
+        stacks = replace(
+            prepared.get(cluster.name, Prepared()), image_volumes=read_known(fleet, id_, root).image_volumes
+        )
+        for source in stacks.sources:
+            text = yaml.safe_dump(
+                shown_document(source, stacks.normal[source.name]), sort_keys=False, allow_unicode=True
+            )
+            _echo(f"---\n# Docker stack {source.name} of cluster {cluster.name}\n{_UNASKED}\n{text}", nl=False)
 
 
 def _echo(text: str, *, err: bool = False, nl: bool = True) -> None:

@@ -11,6 +11,7 @@ from metalswarm.compose.source import Source
 from metalswarm.compose.syntax.constraints import Constraint, read_constraint
 from metalswarm.compose.syntax.document import find_line, read_document
 from metalswarm.compose.syntax.objects import networks_in, object_name
+from metalswarm.compose.syntax.service import ServiceSettings
 from metalswarm.settings.problems import Path, Problems, spell
 from metalswarm.settings.spec import ClusterSpec, Fleet
 
@@ -79,7 +80,7 @@ class CheckedStack:
 
 
 @dataclass(frozen=True, eq=False)
-class CheckedService:
+class CheckedService(ServiceSettings):
     """A service and the hosts of its cluster.
 
     :ivar hosts: result of :func:`metalswarm.compose.syntax.constraints.facts_of` by name.
@@ -100,14 +101,6 @@ class CheckedService:
         self.stack.refuse_update(("services", self.name, *path), what, allowed, value=value)
 
     @property
-    def deploy(self) -> Mapping[str, Any]:
-        return self.settings.get("deploy") or {}
-
-    @property
-    def mode(self) -> str:
-        return str(self.deploy.get("mode") or "replicated")
-
-    @property
     def ports(self) -> Sequence[Mapping[str, Any]]:
         return self.settings.get("ports") or ()
 
@@ -125,7 +118,7 @@ class CheckedService:
     @property
     def tasks(self) -> int:
         """Number of tasks that run at the same time. Those of jobs end."""
-        return {"replicated": int(self.deploy.get("replicas", 1)), "global": len(self.fitting)}.get(self.mode, 0)
+        return {"replicated": self.replicas, "global": len(self.fitting)}.get(self.mode, 0)
 
 
 @dataclass(frozen=True)

@@ -96,6 +96,13 @@ def check_access(cluster: str, stack: str, access: ConsulAccess, normal: Mapping
         problems.add(place, f"adds the secret {name}, which the files have too", "another name in the files")
 
 
+def unset_variables(stack: str, name: str, service: Mapping[str, Any], access: ConsulAccess | None) -> list[str]:
+    """Return the variables that a service lists without a value, and that it does not get with Consul either."""
+    # `lacks_access` decides about the prefix.
+    filled_in = access.variables(stack) if access and access.covers(name) else (PREFIX_VARIABLE,)
+    return [key for key, value in (service.get("environment") or {}).items() if value is None and key not in filled_in]
+
+
 def lacks_access(service: str, settings: Mapping[str, Any], access: ConsulAccess | None) -> bool:
     """Return True if a service asks for the prefix of its keys, and does not get Consul."""
     asks = (settings.get("environment") or {}).get(PREFIX_VARIABLE, "") is None

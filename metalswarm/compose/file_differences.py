@@ -16,7 +16,7 @@ from metalswarm.compose.projects.program import FIXED_VARIABLES
 from metalswarm.compose.source import StackFiles
 from metalswarm.compose.syntax.document import Text, entries, texts
 from metalswarm.compose.syntax.variables import substitute
-from metalswarm.compose.translating.restrictions import dropped_restriction
+from metalswarm.compose.translating.restrictions import FIXED_ADDRESSES, dropped_need, dropped_restriction
 from metalswarm.compose.translating.translation import OVERLAY_OPTIONS, SERVICE_KEYS, is_literal_template
 
 __all__ = ["Difference", "find_differences"]
@@ -50,7 +50,7 @@ _ANY_ADDRESS = ("", "0.0.0.0", "::", "[::]")  # noqa: S104  (read, not bound)
 class Difference(NamedTuple):
     """A part of a file. Its texts name keys and variables, but no values.
 
-    :ivar harm, cure: what `docker stack` would leak or leave unprotected, and the edit that says so openly.
+    :ivar harm, cure: what `docker stack` would leak or break, and the edit that says so openly.
     """
 
     file: str
@@ -192,8 +192,8 @@ class _File:
             if key == "ports" and any(self._address(port) not in _ANY_ADDRESS for port in _list(value)):
                 harm, cure = "would be open on all addresses of each host", "no such port, or one without an address"
                 yield self._at(key, f"{place}.ports has an address", harm, cure)
-            elif dropped_restriction(key, [*map(self._value, texts(value))], is_translated=False):
-                yield self._at(key, f"has {place}.{key}", "would have no effect", "a service without it")
+            elif dropped := self._dropped(key, value):
+                yield self._at(key, f"has {place}.{dropped}", "would have no effect", "a service without it")
             elif key in _ONLY_COMPOSE:
                 yield self._at(key, f"has {place}.{key}")
             elif (differs := _VALUES.get(key)) and differs(self, value):
@@ -204,9 +204,24 @@ class _File:
             if "update_config" in _map(service.get("deploy")):
                 yield self._at(name, f"{place} is a job with `update_config`")
         elif self._ends(name, service):
-            yield self._at(name, f"{place} is meant to end, but is not a job")
+            yield self._at(name, f"{place} is meant to end, but is not a job", *self._endless(name, service))
         if "build" in service and not self._merged(name, "image"):
             yield self._at(name, f"{place} has `build`, but no `image`")
+
+    def _dropped(self, key: str, value: Any) -> str:
+        """Return the key or its part that `docker stack` drops, although the service depends on it; else nothing."""
+        if key == "networks":
+            fixed = ((name, one) for name, options in _map(value).items() for one in _map(options))
+            return next((f"{key}.{name}.{one}" for name, one in fixed if one in FIXED_ADDRESSES), "")
+        values = [*map(self._value, texts(value))]
+        is_dropped = any(rule(key, values, is_translated=False) for rule in (dropped_restriction, dropped_need))
+        return key if is_dropped else ""
+
+    def _endless(self, name: str, service: Mapping[str, Any]) -> tuple[str, ...]:
+        """Return harm and cure if `docker stack` would start a service again, against its `restart`."""
+        if self._value(service.get("restart")) != "no" or self._merged(name, "deploy", "restart_policy"):
+            return ()
+        return "would start it again and again", "`deploy.mode: replicated-job`, or `replicated` for a server"
 
     def _merged(self, name: str, *path: str) -> Any:
         """Return the last value that any file gives a service."""

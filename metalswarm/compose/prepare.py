@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
+from functools import cached_property
 from pathlib import Path
 from typing import Any
 
@@ -16,8 +17,9 @@ from metalswarm.compose.previews.notes import find_notes
 from metalswarm.compose.previews.plan import plan_stack
 from metalswarm.compose.previews.sites import plan_sites
 from metalswarm.compose.previews.unasked import reading_facts
+from metalswarm.compose.services.image_volumes import Names, with_image_volumes
 from metalswarm.compose.services.routes import with_routes
-from metalswarm.compose.services.safe_updates import start_interval, with_request_defaults, with_safe_updates
+from metalswarm.compose.services.safe_updates import with_defaults
 from metalswarm.compose.services.schedules import with_idle_jobs
 from metalswarm.compose.source import Source
 from metalswarm.compose.stacks import read_sources
@@ -34,17 +36,26 @@ __all__ = ["Prepared", "prepare_stacks"]
 class Prepared:
     """Checked Docker stacks of a cluster.
 
-    :ivar normal: result of `docker stack config` by stack; empty if it was not asked.
+    :ivar written: result of `docker stack config` by stack; empty if it was not asked.
+    :ivar image_volumes: those that are known.
     :ivar harms: settings that would do harm, each with its cure.
     :ivar notes: lines about what Swarm ignores. Each begins with the name of its stack.
-    :ivar default_start_intervals: services whose `start_interval` is the default, by their names in Docker.
     """
 
     sources: tuple[Source, ...] = ()
     harms: tuple[str, ...] = field(default=(), kw_only=True)
-    normal: Mapping[str, Mapping[str, Any]] = field(default_factory=dict, repr=False)
+    written: Mapping[str, Mapping[str, Any]] = field(default_factory=dict, repr=False)
     notes: tuple[str, ...] = ()
-    default_start_intervals: frozenset[str] = frozenset()
+    image_volumes: Names = field(default_factory=dict)
+
+    @cached_property
+    def normal(self) -> Mapping[str, Mapping[str, Any]]:
+        """The documents with the volumes of their images and with all defaults, by stack."""
+        return {
+            source.name: with_defaults(source, with_image_volumes(source.name, written, self.image_volumes))
+            for source in self.sources
+            if (written := self.written.get(source.name)) is not None
+        }
 
     def refuse_harms(self) -> None:
         """Call this before an update. A refresh, a destroy and the commands work with such settings.
@@ -107,22 +118,7 @@ def prepare_stacks(
         one.name: with_consul(one.name, one.consul, normal[one.name]) for one in sources if one.consul and normal
     }
     shown = tuple(_masked(note, sources) for note in (*notes, *unplaced))
-    return _with_defaults(Prepared(sources, normal, shown, harms=tuple(problems.harms.lines)))
-
-
-def _with_defaults(prepared: Prepared) -> Prepared:
-    safe = {source.name for source in prepared.sources if source.safe_updates}
-    normal = {
-        stack: with_request_defaults(with_safe_updates(stack, written) if stack in safe else written)
-        for stack, written in prepared.normal.items()
-    }
-    defaulted = frozenset(
-        f"{stack}_{name}"
-        for stack, written in prepared.normal.items()
-        for name, service in (written.get("services") or {}).items()
-        if start_interval(service) != start_interval(normal[stack]["services"][name])
-    )
-    return replace(prepared, normal=normal, default_start_intervals=defaulted)
+    return Prepared(sources, normal, shown, harms=tuple(problems.harms.lines))
 
 
 def _normal_forms(

@@ -42,9 +42,9 @@ def read_stack(
         for key in keys:
             files.problems.add((*place, key), "needs the translation of the files", "a stack without `compose: false`")
         _refuse_harm(differences, files.problems)
-        return files.source(name, problems)
+        return _read_for_docker(name, files, workspace, problems, None)
     if not differences:
-        return _read_same(name, files, workspace, problems)
+        return _read_for_docker(name, files, workspace, problems, ReadAs.SAME)
     if not _has_compose():
         problems.lines += [f"{_place_of(one)}: {one.what}, which needs Docker Compose" for one in differences]
         problems.add(place, f"needs Docker Compose on this machine, but no engine; {GET_COMPOSE}")
@@ -70,12 +70,13 @@ def _refuse_harm(differences: Sequence[Difference], problems: Problems) -> None:
     ]
 
 
-def _read_same(name: str, files: StackFiles, workspace: Workspace, problems: Problems) -> Source | None:
+def _read_for_docker(
+    name: str, files: StackFiles, workspace: Workspace, problems: Problems, read_as: ReadAs | None
+) -> Source | None:
     if (source := files.source(name, problems)) is None:
         return None
     documents = [*files.documents.values()]
     missing = "" if is_file(workspace.root / files.dotenv_path) else files.dotenv_path
-    faults = tuple(default_passwords(documents, files.environment, missing)) if missing else ()
-    return replace(
-        source, read_as=ReadAs.SAME, adaptable=adaptable_parts(documents), missing_dotenv=missing, faults=faults
-    )
+    faults = tuple(default_passwords(documents, files.environment, missing, read_as)) if missing else ()
+    adaptable = adaptable_parts(documents) if read_as else ()
+    return replace(source, read_as=read_as, adaptable=adaptable, missing_dotenv=missing, faults=faults)

@@ -9,13 +9,13 @@ from metalswarm.actions import Action, Verb
 from metalswarm.compose.deployment import Deployment
 from metalswarm.compose.services.image_volumes import FROM_IMAGE
 from metalswarm.compose.services.volumes import (
-    UPDATE_KEYS,
     Mount,
     absolute,
     bound_volumes,
     consumers_in,
     exclusive_mounts,
     pin_of,
+    stopping_first,
     with_volumes,
 )
 from metalswarm.deployment.drift import digest_services
@@ -39,7 +39,7 @@ def with_bindings(stack: Deployment, bound: Bound) -> Deployment:
         volumes = bound.get(consumer.name, ())
         services[name] = _constrained(services[name], volumes)
         if {*consumer.exclusive} & {*volumes}:
-            services[name] = _stopping_first(services[name])
+            services[name] = stopping_first(services[name])
     return replace(stack, document={**stack.document, "services": services})
 
 
@@ -118,12 +118,6 @@ def _without_platforms(entry: Entry) -> Entry:
     template = entry["Spec"]["TaskTemplate"]
     placement = {**(template.get("Placement") or {}), "Platforms": None}
     return {"Spec": {**entry["Spec"], "TaskTemplate": {**template, "Placement": placement}}}
-
-
-def _stopping_first(service: Entry) -> Entry:
-    deploy = service["deploy"]
-    starting = [key for key in UPDATE_KEYS if (deploy.get(key) or {}).get("order") == "start-first"]
-    return {**service, "deploy": {**deploy, **{key: {**deploy[key], "order": "stop-first"} for key in starting}}}
 
 
 def _constrained(service: Entry, volumes: Collection[str]) -> Entry:

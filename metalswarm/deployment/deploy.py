@@ -12,6 +12,7 @@ from metalswarm.compose.deployment import Deployment, deployment_of
 from metalswarm.compose.normal_form import has_docker, normalise_here, with_mtu
 from metalswarm.compose.output_cache import OutputCache
 from metalswarm.compose.prepare import Prepared, prepare_stacks
+from metalswarm.compose.previews.changes import Plans
 from metalswarm.consul.stack_tokens import revoke_unused
 from metalswarm.context import Context
 from metalswarm.deployment.builds.stock import find_missing, remove_old_images
@@ -20,6 +21,7 @@ from metalswarm.deployment.changed import Bound
 from metalswarm.deployment.cleanup import make_way, read_contents, remove_unused
 from metalswarm.deployment.command import normalise_on
 from metalswarm.deployment.consul import prepare_consul
+from metalswarm.deployment.documents import Documents
 from metalswarm.deployment.drift import CLOSED_PORT, FAILED_UPDATE, UNLISTED_TASK, digest_services
 from metalswarm.deployment.failure import explain_failures
 from metalswarm.deployment.gate import Gate
@@ -27,11 +29,10 @@ from metalswarm.deployment.ingress import closed_services
 from metalswarm.deployment.manager import newest_manager
 from metalswarm.deployment.minimum import recreated_with_minimum
 from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of
-from metalswarm.deployment.paused import diagnosed, version_of, with_versions
+from metalswarm.deployment.paused import diagnosed, version_of
 from metalswarm.deployment.plan import StackPlan, plan_stacks
 from metalswarm.deployment.record import Scope
 from metalswarm.deployment.release import Release, plan_releases
-from metalswarm.deployment.start_interval import with_supported_start_intervals
 from metalswarm.deployment.steps import Step, Steps
 from metalswarm.deployment.stopped import blames_version, retry_command
 from metalswarm.deployment.turn import Turn
@@ -53,6 +54,7 @@ __all__ = [
     "deploy_stacks",
     "hosts_without_images",
     "observe_services",
+    "read_plans",
     "read_stacks",
     "remove_stacks",
 ]
@@ -95,17 +97,18 @@ def deploy_stacks(
     # 1. Plan.
     managers, prepared = any_manager(ctx, cluster), _read_previewed(ctx, cluster, root, digests)
     seed = ctx.credentials.seed()
-    wanted = [deployment_of(source, prepared.normal[source.name], seed) for source in prepared.sources]
+    wanted = [deployment_of(source, prepared.written[source.name], seed) for source in prepared.sources]
     await_cards(ctx, cluster, managers)
-    plan, services = _plan(ctx, cluster, prepared, wanted, scope)
-    plan = replace(plan, stacks=tuple(with_versions(stack, seed) for stack in plan.stacks))
+    plan, services, nodes = _plan(ctx, cluster, wanted, scope)
+    documents = Documents(prepared.sources, plan.stacks, services, nodes, scope.restarts, seed)
+    plan = replace(plan, stacks=tuple(documents.complete(stack.name, {}) for stack in plan.stacks))
     releases, turn = plan_releases(prepared, plan, scope, services, gate(ctx).watches), Turn(ctx, cluster, binding)
 
     # 2. Release the stacks side by side. Each one gets its images, runs its jobs, then updates its services.
     supply = partial(supply_images, cluster=cluster, prepared=prepared, services=services, warn=warn)
     with_consul = ctx.fleet.clusters[cluster].stacks_with_consul
     before = {**before, **{stack: partial(prepare_consul, stack=stack) for stack in with_consul}}
-    steps = Steps(ctx, cluster, managers, releases, services, scope, turn, supply, before, warn, gate)
+    steps = Steps(ctx, cluster, managers, releases, documents, services, scope, turn, supply, before, warn, gate)
     steps.run(plan)
 
     # 3. Record which stacks have succeeded, and which versions have failed.
@@ -195,24 +198,22 @@ def _read_previewed(ctx: Context, cluster: str, root: Path, digests: Mapping[str
 
 
 def _plan(
-    ctx: Context, cluster: str, prepared: Prepared, wanted: Sequence[Deployment], scope: Scope
-) -> tuple[StackPlan, Sequence[Entry]]:
-    """Return the plan, and the services that the swarm has."""
+    ctx: Context, cluster: str, wanted: Sequence[Deployment], scope: Scope
+) -> tuple[StackPlan, Sequence[Entry], Sequence[Entry]]:
+    """Return the plan, and the services and nodes that the swarm has."""
     with any_manager(ctx, cluster)() as api:
         contents = read_contents(api)
         if mtu := detected_mtu(api):
             # A network that has an MTU from the settings or from its file keeps it.
             wanted = [replace(stack, document=with_mtu(stack.document, mtu)) for stack in wanted]
-        wanted = with_supported_start_intervals(
-            wanted, prepared.default_start_intervals, contents.services, api.nodes(), scope.restarts
-        )
+        nodes = api.nodes()
         plan = plan_stacks(wanted, contents, ctx.fleet.owner, manager=api.host, deployed=scope.recorded)
     if refused := [*plan.refused, *recreated_with_minimum(plan)]:
         raise PlanRefused(
             f"the Docker stacks of {cluster} cannot be deployed:\n  " + "\n  ".join(one.what for one in refused),
             next_step="\n    ".join(one.next_step for one in refused),
         )
-    return plan, contents.services
+    return plan, contents.services, nodes
 
 
 def remove_stacks(ctx: Context, cluster: str, deployed: Collection[str] = ()) -> None:
@@ -264,17 +265,17 @@ def hosts_without_images(ctx: Context, cluster: str) -> list[str]:
         return sorted({host for hosts in find_missing(ctx, cluster, api).values() for host in hosts})
 
 
-def check_stacks(ctx: Context, clusters: Collection[str], root: Path) -> None:
+def check_stacks(ctx: Context, clusters: Collection[str], root: Path) -> dict[str, Plans]:
     """Check the Compose files with the `docker` command of a manager, if this machine has none.
 
     Called before any host is changed. A cluster without a manager that answers checks its files later.
 
     :param clusters: ids of clusters that exist.
+    :returns: the plans of the clusters that it has checked.
     :raises SettingsError: with every problem found.
     """
-    if has_docker():
-        return
-    for cluster in clusters:
+    plans = {}
+    for cluster in () if has_docker() else clusters:
         spec = ctx.fleet.clusters.get(cluster)
         if spec is None or not spec.has_stacks:
             continue
@@ -282,6 +283,13 @@ def check_stacks(ctx: Context, clusters: Collection[str], root: Path) -> None:
             is_there = found is not None
         if is_there:
             read_stacks(ctx, cluster, root).refuse_harms()
+            plans[cluster] = read_plans(ctx, cluster, root)
+    return plans
+
+
+def read_plans(ctx: Context, cluster: str, root: Path) -> Plans:
+    """Return the plans with their services, also on a machine without the `docker` command."""
+    return read_stacks(ctx, cluster, root).plan(ctx.credentials.seed())
 
 
 class _ReadStacks(dict[tuple[str, Path], Prepared]):

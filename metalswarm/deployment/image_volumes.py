@@ -3,12 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 
 from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
 from metalswarm.compose.deployment import Deployment
-from metalswarm.compose.services.image_volumes import Names, StackService, named_in, services_of, with_image_volumes
-from metalswarm.compose.services.volumes import DISPOSABLE, absolute, with_volumes
+from metalswarm.compose.services.image_volumes import (
+    FROM_IMAGE,
+    Names,
+    StackService,
+    named_in,
+    services_of,
+)
+from metalswarm.compose.services.volumes import DISPOSABLE, absolute, exclusive_mounts
 from metalswarm.compose.syntax.constraints import read_constraint
 from metalswarm.compose.syntax.names import BUILT_LABEL
 from metalswarm.context import Context
@@ -29,7 +35,7 @@ from metalswarm.swarm.supervision.advice import advise, pull_advice, read_swarm
 from metalswarm.swarm.tasks.listing import read_tasks
 from metalswarm.swarm.tasks.placement import NodeCandidate
 
-__all__ = ["ImageNotes", "image_notes", "names_in_swarm", "with_declared_volumes"]
+__all__ = ["ImageNotes", "ask_images", "image_notes", "names_in_swarm"]
 
 
 @dataclass
@@ -56,10 +62,10 @@ def names_in_swarm(services: Iterable[Entry]) -> Names:
     return {name_of(entry): names for entry in services if (names := named_in(mounts_of(entry)))}
 
 
-def with_declared_volumes(
+def ask_images(
     ctx: Context, cluster: str, managers: Managers, stack: Deployment, deployed: Collection[str], live: Sequence[Entry]
-) -> Deployment:
-    """Return the stack with a named volume for each path that the images of the deployed services declare.
+) -> Names:
+    """Return the name of a volume for each path that the images of the deployed services declare.
 
     :param live: the services of the swarm, as the API lists them.
     :raises ImageMissing: no host can get an image.
@@ -77,7 +83,7 @@ def with_declared_volumes(
         if service.name in entries and (host := notes.unseen.get(service.name)):
             _refuse_unseen(service, entries[service.name], declared.get(service.name, ()), host)
     notes.names |= names
-    return replace(stack, document=with_image_volumes(stack.name, stack.document, names))
+    return names
 
 
 def _refuse_unseen(service: StackService, entry: Entry, declared: Collection[str], host: str) -> None:
@@ -112,10 +118,17 @@ class _Images:
 
     def ask(self, services: Sequence[StackService]) -> dict[str, Collection[str]]:
         """Return the declared paths by service."""
-        # A service without a task does not fail for its image, so one with tasks speaks for all with the same image.
-        users = {self._image(service): service for service in sorted(services, key=_starts_tasks)}
+        # Some services do not fail for their image, so one that does speaks for all with the same image.
+        users = {self._image(service): service for service in sorted(services, key=self._needs_answer)}
         paths = in_parallel(lambda image: self._declared(users[image]), users, limit=PARALLEL_TRANSFERS)
         return {service.name: paths[self._image(service)] for service in services}
+
+    def _needs_answer(self, service: StackService) -> bool:
+        """Return True if it starts tasks, or if only this deployment can see that its data leaves a path."""
+        entry = self._entries.get(service.name)
+        left = (mount for mount in (mounts_of(entry) if entry else ()) if service.leaves_open(mount.target))
+        loses_mount = any(mount.source and FROM_IMAGE not in mount.labels for mount in exclusive_mounts(left))
+        return service.replicas > 0 or SCHEDULE_LABEL in service.labels or loses_mount
 
     def _image(self, service: StackService) -> str:
         """Return its next image. A service keeps the digest of its image until its file names another image."""
@@ -133,8 +146,7 @@ class _Images:
         """Return the nodes, first those that are likely to need the image anyway."""
         entry = self._entries.get(service.name)
         used = {task.node for task in self._tasks if entry and task.service == id_of(entry) and task.state == "running"}
-        written = with_volumes((service.deploy.get("placement") or {}).get("constraints") or ())
-        constraints = [*map(read_constraint, written)]
+        constraints = [*map(read_constraint, service.consumer.constraints)]
 
         def rank(node: NodeCandidate) -> tuple[bool | str, ...]:
             fits = node.open and all(map(node.meets, constraints))
@@ -158,7 +170,7 @@ class _Images:
                     refused.setdefault(node.arch, (node.host, error.seen or error.what))
                 except (ClusterError, HostError) as error:
                     silent[node.host] = error.brief
-        if not _starts_tasks(service):  # the deployment that gives it a replica asks again
+        if not self._needs_answer(service):  # the deployment that gives it a replica asks again
             return ()
         raise self._failure(service, image, [*refused.values()], silent)
 
@@ -192,7 +204,3 @@ class _Images:
             seen=answer,
             next_step=cure,
         )
-
-
-def _starts_tasks(service: StackService) -> bool:
-    return int(service.deploy.get("replicas", 1)) > 0 or SCHEDULE_LABEL in service.labels

@@ -13,9 +13,10 @@ from metalswarm.context import Context
 from metalswarm.deployment.changed import Bound, rebound, service_actions, with_bindings
 from metalswarm.deployment.cleanup import finish_removals, make_way, read_contents, remove_services
 from metalswarm.deployment.dependencies import Clearing, awaited_stack, neighbours_of, plan_clearings
+from metalswarm.deployment.documents import Documents
 from metalswarm.deployment.drift import describe_left_alone, digest_service, is_as_recorded
 from metalswarm.deployment.gate import Gate, Unproved
-from metalswarm.deployment.image_volumes import with_declared_volumes
+from metalswarm.deployment.image_volumes import ask_images
 from metalswarm.deployment.images import resolve_rule
 from metalswarm.deployment.ingress import open_ports
 from metalswarm.deployment.manager import deploy_stack, forget_hand_image, services_named, update_service
@@ -65,6 +66,7 @@ class Steps:
     cluster: str
     managers: Managers
     releases: Sequence[Release]
+    documents: Documents
     before: Sequence[Entry]
     scope: Scope
     turn: Turn
@@ -205,9 +207,9 @@ class _StackSteps:
         """Do the slow things that change no service, while the old version serves."""
         steps, release, ctx = self._steps, self._release, self._ctx
         steps.supply(ctx, release.name)
-        whole = with_declared_volumes(ctx, self._cluster, self._managers, release.stack, release.waiting, steps.before)
-        if whole != release.stack:
-            release.stack = whole
+        names = ask_images(ctx, self._cluster, self._managers, release.stack, release.waiting, steps.before)
+        if any(names.values()):
+            release.stack = steps.documents.complete(release.name, names)
             steps.turn.note_new_volumes()
         after_jobs = release.waiting if len(release.stages) > 1 else ()
         stack = release.part(release.waiting)

@@ -136,7 +136,9 @@ def test_a_harmful_file_stops_an_update_but_no_refresh_or_destroy(stack: Project
     assert "metalswarm.min_replicas: is unknown" in stack.up().expect(ok=False).output
     stack.run("refresh", "--yes", "--stack", stack.stack).expect()
     database("new")
-    consent = re.search(r"blue/shop_db@\w+", stack.up().expect(ok=False).output)
+    refused = stack.up().expect(ok=False)
+    assert not [urn for _, urn in refused.steps() if "HostReady" in urn], "without a preview, too, no host has its turn"
+    consent = re.search(r"blue/shop_db@\w+", refused.output)
     assert consent
     assert asked(stack) == []
     want(stack, limits={"new_passwords": [consent[0]]})

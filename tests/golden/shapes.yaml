@@ -65,6 +65,7 @@ a database that listens on one address:
   refused:
     - "a.yml: line 2: services.db.ports has an address, which would be open on all addresses of each host with `compose: false`; allowed: no such port, or one without an address, or a stack without that key"
     - "a.yml: line 2: has services.db.tmpfs, which would have no effect with `compose: false`; allowed: a service without it, or a stack without that key"
+    - "a.yml: line 2: has services.db.shm_size, which would have no effect with `compose: false`; allowed: a service without it, or a stack without that key"
 
 fixed addresses of containers:
   stack: {compose: false}
@@ -75,7 +76,8 @@ fixed addresses of containers:
         ports: ["53:53/udp", "53:53/tcp"]
         networks: {lan: {ipv4_address: 172.31.8.10}}
     networks: {lan: {ipam: {config: [{subnet: 172.31.8.0/24}]}}}
-  notes: ["a: Swarm ignores ipv4_address (dns)"]
+  refused:
+    - "a.yml: line 5: has services.dns.networks.lan.ipv4_address, which would have no effect with `compose: false`; allowed: a service without it, or a stack without that key"
 
 agents on each host:
   file: |

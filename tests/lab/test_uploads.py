@@ -28,7 +28,7 @@ from tests.lab.stack import LabStack
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
 COVERS = (
     "metalswarm/compose/services/safe_updates.py",
-    "metalswarm/deployment/start_interval.py",
+    "metalswarm/deployment/documents.py",
     "metalswarm/docker/export_layers.py",
 )
 

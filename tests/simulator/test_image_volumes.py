@@ -259,6 +259,36 @@ def test_a_volume_leaves_the_path_of_the_image_only_with_consent(start, target):
     assert rows(user, "jobs_all") & first == first != 0
 
 
+@pytest.mark.parametrize("volumes", [[PARENT], []], ids=["parent", "no mount"])
+def test_a_volume_does_not_leave_its_path_together_with_a_new_name(start, volumes):
+    user = start("small")
+    service = describe(user, ["/var/lib/db"], [{**PARENT, "target": "/var/lib/db"}])
+    user.succeeds("up")
+    container, mounts, stacks = user.db(SERVICE)[1], service["volumes"], user.simulation.stacks
+    stacks["work"] = stacks.pop("jobs") | {"volumes": {"all": {"name": "jobs_all"}}}
+    service["volumes"] = volumes
+    errors = user.is_refused("up")
+    assert "/var/lib/db, where the image of the new service work_queue may start empty" in errors
+    assert "mount jobs_all at /var/lib/db in service queue of stack work" in errors
+    assert user.db(SERVICE)[1] is container
+    service["volumes"] = mounts
+    user.succeeds("up")
+    assert user.db("work_queue")[1].mounts["jobs_all"] is container.mounts["jobs_all"]
+
+
+def test_the_volume_of_a_stopped_service_keeps_its_path_until_the_image_can_be_asked(start):
+    user = start("small")
+    service = describe(user, ["/var/lib/db"], [{**PARENT, "target": "/var/lib/db"}])
+    user.succeeds("up")
+    service["image"], service["deploy"]["replicas"], user.world.registry = "queue:2", 0, False
+    user.succeeds("up")
+    service["volumes"] = [PARENT]
+    assert "cannot get the image queue:2" in user.fails("up")
+    user.world.registry = True
+    assert "has the files of /var/lib/db" in user.fails("up")
+    assert mounted(user) == {"/var/lib/db": "jobs_all"}
+
+
 def test_a_volume_may_leave_a_path_that_the_image_does_not_declare(start):
     user = start("small")
     service = describe(user, (), [{**PARENT, "target": "/var/lib/db"}])

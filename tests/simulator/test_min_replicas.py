@@ -395,3 +395,17 @@ def test_a_host_that_a_restored_swarm_does_not_know_joins_again_with_its_copy(us
     user.play("restore; recover")
     assert healthy_hosts(user.world) == {*WORKERS, "n5"}
     assert rows == user.world.hosts["n5"].rows(VOLUME) & rows != 0
+
+
+def test_a_last_copy_in_a_bind_mount_is_erased_only_with_consent(start):
+    user = start("small")
+    user.play("remove-stack a; replicated node.labels.tier == web")
+    user.pg["volumes"] = [{"type": "bind", "source": "/srv/pg", "target": "/data"}]
+    user.succeeds("up; reinstall n2; up")
+    errors = user.fails("stall n3; stall n4; reinstall n4; up")
+    assert "the bind-mounted data of data_pg may have one of its last copies on n4" in errors
+    assert "`limits.abandon: [n4/data_pg.pinned]`" in errors
+    assert user.world.hosts["n4"].system == 1
+    user.simulation.fleet["limits"]["abandon"] = ["n4/data_pg.pinned"]
+    user.play("up")
+    assert user.world.hosts["n4"].system == 2

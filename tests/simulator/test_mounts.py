@@ -185,3 +185,38 @@ def test_a_pinned_directory_leaves_the_path_of_the_image_only_with_consent(start
     user.simulation.fleet["limits"]["abandon"] = [f"{host}/docs_wiki.pinned"]
     user.succeeds("up")
     assert "docs_wiki-data" in user.db("docs_wiki")[1].mounts
+
+
+@pytest.mark.parametrize("steps", ["up", "daemon; up"])
+@pytest.mark.parametrize(
+    ("edit", "named"),
+    [({"replicas": 0}, "HOST"), ({"mode": "replicated-job", "restart_policy": {"condition": "none"}}, "n4")],
+    ids=["stopped", "job"],
+)
+def test_a_service_that_does_not_run_is_not_pinned_to_just_any_host(start, edit, named, steps):
+    user = start("small")
+    placement = {"constraints": ["node.hostname == n4"]}
+    deploy = {"labels": {"metalswarm.pinned": "false"}, "placement": placement, **edit}
+    mount = {"type": "bind", "source": "/srv/wiki", "target": "/data"}
+    user.simulation.stacks["docs"] = {"services": {"wiki": {"image": "wiki:1", "volumes": [mount], "deploy": deploy}}}
+    user.succeeds("up")
+    del deploy["labels"]
+    placement["constraints"] = [WEB]
+    for again in (steps, "up"):  # a refused update leaves nothing that lets the next one pass
+        errors = user.is_refused(again)
+        assert "service docs_wiki would be pinned to any host" in errors
+        assert f"add the constraint `node.hostname == {named}` to service wiki of stack docs" in errors
+    placement["constraints"] = ["node.hostname == n4"]
+    user.succeeds("up")
+    assert user.world.swarm.spec["Labels"]["metalswarm.volume.docs_wiki.pinned"].startswith('{"host": "n4"')
+
+
+def test_a_service_that_gets_a_new_name_with_its_first_pin_needs_the_host_of_its_directory(start):
+    user = start("small")
+    deploy = {"replicas": 1, "labels": {"metalswarm.pinned": "false"}, "placement": {"constraints": [WEB]}}
+    mount = {"type": "bind", "source": "/srv/wiki", "target": "/data"}
+    user.simulation.stacks["docs"] = {"services": {"wiki": {"image": "wiki:1", "volumes": [mount], "deploy": deploy}}}
+    user.succeeds("up")
+    del deploy["labels"]
+    user.simulation.stacks["wiki"] = user.simulation.stacks.pop("docs")
+    assert f"`node.hostname == {user.db('docs_wiki')[0].name}` to service wiki of stack wiki" in user.is_refused("up")

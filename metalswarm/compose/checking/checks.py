@@ -15,7 +15,7 @@ from metalswarm.compose.checking.following_checks import check_followers
 from metalswarm.compose.checking.label_checks import check_labels
 from metalswarm.compose.checking.log_checks import check_log_options
 from metalswarm.compose.checking.overlay_size import check_overlay_sizes
-from metalswarm.compose.consul import PREFIX_VARIABLE, lacks_access
+from metalswarm.compose.consul import PREFIX_VARIABLE, lacks_access, unset_variables
 from metalswarm.compose.generated.proxy import is_traefik
 from metalswarm.compose.services.min_replicas import check_minimum
 from metalswarm.compose.services.routes import DOMAIN
@@ -23,6 +23,7 @@ from metalswarm.compose.source import Source
 from metalswarm.compose.syntax.constraints import Constraint, facts_of
 from metalswarm.compose.syntax.names import HTTPS
 from metalswarm.compose.syntax.objects import object_name
+from metalswarm.compose.translating.project_notes import PASSWORD, password_cure
 from metalswarm.settings.checking.checks import ports_in_use
 from metalswarm.settings.checking.networks import overlays, parse_address
 from metalswarm.settings.models.features import feature_modules
@@ -62,6 +63,7 @@ def check_stacks(
         check_conversion(service)
         check_log_options(service, fleet)
         _check_consul(service)
+        _check_passwords(service)
         check_shared_data(service)
         notes += check_minimum(service)
         if label := _awaited_label(service):
@@ -87,6 +89,16 @@ def _check_consul(service: CheckedService) -> None:
         allowed = f"{service.name} in `consul: [...]` of the Docker stack {service.stack.name} in the stack file"
         what = "has no value, so the service needs Consul, which it does not get"
         service.refuse_update(("environment", PREFIX_VARIABLE), what, allowed)
+
+
+def _check_passwords(service: CheckedService) -> None:
+    """Refuse a password that only a name passes on, as in a new clone. With a `.env`, it counts as optional."""
+    source = service.stack.source
+    unset = unset_variables(source.name, service.name, service.settings, source.consul)
+    for variable in filter(PASSWORD.search, unset) if source.missing_dotenv else ():
+        what = f"has no value, and there is no {source.missing_dotenv}, so the service would run without it"
+        allowed = f"{password_cure(source.read_as)}; an empty {source.missing_dotenv} accepts that"
+        service.refuse_update(("environment", variable), what, allowed)
 
 
 def _awaited_label(service: CheckedService) -> str:

@@ -21,7 +21,7 @@ def check_followers(stacks: Sequence[CheckedStack], services: Sequence[CheckedSe
     bound = {volume for consumer in consumers if consumer.is_bindable for volume in consumer.written}
     for service, consumer in pairs:
         if not consumer.follows:
-            check_replicas(service, consumer)
+            check_replicas(service, consumer, bound)
             continue
         if consumer.obstacle:
             service.refuse(_LABEL, f"has no effect on a {consumer.obstacle}", "no such label, or mode: replicated")

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
 
-from metalswarm.actions import Line, Verb, named
+from metalswarm.actions import Action, Line, Verb, named
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
 from metalswarm.compose.previews.sites import Site, describe_outage, describe_removal, sites_in
@@ -17,7 +17,11 @@ from metalswarm.compose.services.schedules import describe_schedule
 from metalswarm.compose.services.volumes import STAYS_WITH
 from metalswarm.compose.syntax.names import WORKLOADS
 
-__all__ = ["Plans", "StacksUpdate"]
+__all__ = ["ALL_DEFAULTS", "Plans", "StacksUpdate"]
+
+ALL_DEFAULTS = "all_defaults"
+"""Key of a stack's plan. The plans of release 0.6 lack it, and some defaults that their services may have."""
+_UNRECORDED = frozenset(("stop_grace_period", "healthcheck", "deploy.update_config"))
 
 _SERVICE_VERBS = (Verb.CREATE_SERVICE, Verb.UPDATE_SERVICE, Verb.REMOVE_SERVICE, Verb.OUTAGE)
 
@@ -110,7 +114,7 @@ class StacksUpdate:
                 domains = describe_outage(service.name, self._sites)
                 yield Line(f"service {service.name} stops: scaled to 0 replicas{domains}", [*stops, *again])
             elif service.interrupted:
-                yield Line(service.describe_interruption(self._sites), [*stops, *again])
+                yield service.line(service.describe_interruption(self._sites), [*stops, *again])
             elif service.changes_ingress:
                 text = (
                     f"the published ports of service {service.name} close briefly, because they change; its tasks "
@@ -127,7 +131,9 @@ class StacksUpdate:
         for service in self._kept_services:
             deploys = service.name in deployed
             if not service.ends and not service.interrupted and (line := service.describe(deploys=deploys)):
-                yield Line(line + service.describe_risk(self._sites), named([service.name], Verb.UPDATE_SERVICE))
+                yield service.line(
+                    line + service.describe_risk(self._sites), named([service.name], Verb.UPDATE_SERVICE)
+                )
         yield from self._new_services()
         yield from self._jobs(stacks)
         for name in self.changed:
@@ -152,7 +158,7 @@ class StacksUpdate:
         candidates = unknown | self.restarted
         for service in self._kept_services:
             if service.name in candidates and service.allows_trial:
-                yield Line(service.describe_trial(is_known=service.name not in unknown))
+                yield Line(service.describe_trial(is_known=not (service.name in unknown or service.may_be_current)))
 
     def _services_of(self, stack: str) -> Collection[str]:
         return self.now.get(stack, {}).get("services") or ()
@@ -289,9 +295,11 @@ class StacksUpdate:
     @property
     def _kept_services(self) -> Iterator[_Service]:
         was, will = self._old["services"], self._new["services"]
+        older = {name for plan in self.last.values() if ALL_DEFAULTS not in plan for name in plan.get("services", ())}
         for name in sorted(was.keys() & will.keys()):
             used = {*was[name]["networks"], *will[name]["networks"]}
-            yield _Service(name, was[name], will[name], [network for network in self._replaced if network in used])
+            replaced = [network for network in self._replaced if network in used]
+            yield _Service(name, was[name], will[name], replaced, lacks_defaults=name in older)
 
 
 @dataclass(frozen=True)
@@ -300,12 +308,14 @@ class _Service:
 
     :ivar was, will: its settings.
     :ivar networks: those that it uses and that are replaced.
+    :ivar lacks_defaults: `was` may lack defaults that the service has.
     """
 
     name: str
     was: Mapping[str, Any]
     will: Mapping[str, Any]
     networks: Sequence[str]
+    lacks_defaults: bool
 
     @cached_property
     def keys(self) -> list[str]:
@@ -362,6 +372,20 @@ class _Service:
         """True if the proxy reaches its tasks, and two versions may run at once."""
         is_routed = all(NETWORK in side["networks"] for side in (self.was, self.will))
         return is_routed and not (self._stops_first or self._idle)
+
+    @property
+    def may_be_current(self) -> bool:
+        """True if its tasks may already have all that differs between the plans."""
+        others = (key for key in self.keys if key not in _UNRECORDED and not key.startswith(_OUTSIDE_TASKS))
+        differs = not _UNRECORDED.isdisjoint(self.keys)
+        return self.lacks_defaults and differs and not (any(others) or self.networks or self._is_job)
+
+    def line(self, text: str, actions: Collection[Action]) -> Line:
+        if not self.may_be_current:
+            return Line(text, actions)
+        return Line(
+            text + ("; its tasks stay if they already have these defaults" if self._restarts else ""), may=actions
+        )
 
     def describe_trial(self, *, is_known: bool) -> str:
         has_new_container = any(not key.startswith(_OUTSIDE_CONTAINERS) for key in self.keys)

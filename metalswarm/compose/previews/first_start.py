@@ -5,10 +5,15 @@ from __future__ import annotations
 import hashlib
 import json
 import posixpath
-import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
+
+from metalswarm.compose.services.databases import DATABASES, Database, database_of
+from metalswarm.compose.services.image_volumes import Names
+
+FAMILIES = "families"
+"""Key of a stack's plan. By service, it has the key in `DATABASES` that its mounts or its image's name show."""
 
 LOGIN_FILES = "login_files"
 """Key of a stack's plan. By service, it has a digest of each secret and config that holds such a password."""
@@ -19,35 +24,10 @@ WITHOUT_TARGET = "without_target"
 _Settings = Mapping[str, Any]
 
 
-@dataclass(frozen=True)
-class _Database:
-    """A family of images.
-
-    :ivar images: pattern of their names.
-    :ivar command: changes a password in the running database.
-    """
-
-    images: str
-    variables: tuple[str, ...]
-    command: str
-
-
-_DATABASES = (
-    _Database("postgres|postgis|pgvector|timescale", ("POSTGRES_PASSWORD", "POSTGRESQL_PASSWORD"), "ALTER ROLE"),
-    _Database(
-        "mysql|mariadb|percona",
-        ("MYSQL_PASSWORD", "MYSQL_ROOT_PASSWORD", "MARIADB_PASSWORD", "MARIADB_ROOT_PASSWORD"),
-        "ALTER USER",
-    ),
-    _Database("mongo", ("MONGO_INITDB_ROOT_PASSWORD",), "db.changeUserPassword"),
-    _Database("rabbitmq", ("RABBITMQ_DEFAULT_PASS",), "rabbitmqctl change_password"),
-)
-
-
 def password_files(service: _Settings) -> Iterator[tuple[str, str]]:
-    """Yield kind and name of each secret or config from which a database reads its password."""
-    database, environment = _database_of(service), service.get("environment") or {}
-    paths = {environment.get(f"{name}_FILE") for name in database.variables} if database else set()
+    """Yield kind and name of each secret or config that holds the password of a database."""
+    environment = service.get("environment") or {}
+    paths = {environment.get(f"{name}_FILE") for database in DATABASES.values() for name in database.variables}
     for kind, directory in (("secrets", "/run/secrets"), ("configs", "/")):
         for used in service.get(kind) or ():
             if posixpath.join(directory, used.get("target") or used["source"]) in paths:
@@ -64,8 +44,25 @@ def in_same_form(service: str, last: _Settings, now: _Settings) -> _Settings:
     return {**was, **{key: will[key] for key, digest in shortened.items() if was.get(key) == digest}}
 
 
-def _database_of(service: _Settings) -> _Database | None:
-    return next((one for one in _DATABASES if re.search(one.images, service.get("image") or "")), None)
+def databases_in(plans: Mapping[str, _Settings], image_volumes: Names) -> dict[str, _Settings]:
+    """Return the part of each plan that :func:`ignored_passwords` needs of a last update. Its values are digests."""
+    found: dict[str, _Settings] = {}
+    for stack, plan in plans.items():
+        if names := [name for name in plan.get("services", ()) if _database_of(name, plan, image_volumes)]:
+            found[stack] = {
+                "services": {name: _inputs(plan["services"][name]) for name in names},
+                LOGIN_FILES: plan.get(LOGIN_FILES, {}),
+                "data": [{"name": name, "written": sorted(_written(name, plan))} for name in names],
+            }
+    return found
+
+
+def _inputs(service: _Settings) -> _Settings:
+    return {key: digest for key, digest in service.items() if key.startswith(("environment.", "secrets.", "configs."))}
+
+
+def _database_of(service: str, plan: _Settings, image_volumes: Names) -> Database | None:
+    return DATABASES.get(plan.get(FAMILIES, {}).get(service) or database_of(image_volumes.get(service, {})))
 
 
 @dataclass(frozen=True)
@@ -88,14 +85,20 @@ class _NewPassword:
 
 
 def ignored_passwords(
-    cluster: str, last: Mapping[str, _Settings], now: Mapping[str, _Settings], consents: Collection[str]
+    cluster: str,
+    last: Mapping[str, _Settings],
+    now: Mapping[str, _Settings],
+    consents: Collection[str],
+    image_volumes: Names | None = None,
 ) -> Iterator[str]:
     """Yield a refusal for each database that keeps its data, and gets a new password without consent.
 
     :param cluster: its id.
     :param last, now: plans by stack.
+    :param image_volumes: of the last update. Their paths show a database whose image has a name of its own.
     """
-    changes = [one for stack in sorted(last.keys() & now.keys()) for one in _changes(cluster, last[stack], now[stack])]
+    stacks = sorted(last.keys() & now.keys())
+    changes = [one for stack in stacks for one in _changes(cluster, last[stack], now[stack], image_volumes or {})]
     others = [entry for entry in consents if not entry.startswith(f"{cluster}/")]
     entries = ", ".join([*others, *(change.consent for change in changes)])
     for change in (change for change in changes if not change.is_allowed(consents)):
@@ -107,9 +110,9 @@ def ignored_passwords(
         )
 
 
-def _changes(cluster: str, last: _Settings, now: _Settings) -> Iterator[_NewPassword]:
+def _changes(cluster: str, last: _Settings, now: _Settings, image_volumes: Names) -> Iterator[_NewPassword]:
     for name, settings in now.get("services", {}).items():
-        before, database = last.get("services", {}).get(name), _database_of(settings)
+        before, database = last.get("services", {}).get(name), _database_of(name, now, image_volumes)
         if before is None or database is None or _starts_empty(name, last, now):
             continue
         old_files, files = (plan.get(LOGIN_FILES, {}).get(name, {}) for plan in (last, now))
@@ -127,8 +130,9 @@ def _changes(cluster: str, last: _Settings, now: _Settings) -> Iterator[_NewPass
 
 def _starts_empty(service: str, last: _Settings, now: _Settings) -> bool:
     """Return True if the files replace all of a service's data. Without a mount, the image's volume has it."""
-    before, after = (
-        {place for data in plan.get("data", ()) if data["name"] == service for place in data.get("written", ())}
-        for plan in (last, now)
-    )
+    before, after = _written(service, last), _written(service, now)
     return bool(before and after) and before.isdisjoint(after)
+
+
+def _written(service: str, plan: _Settings) -> set[str]:
+    return {volume for data in plan.get("data", ()) if data["name"] == service for volume in data.get("written", ())}

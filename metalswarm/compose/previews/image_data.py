@@ -10,7 +10,7 @@ from metalswarm.actions import Line
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.previews.changes import Plans
 from metalswarm.compose.services.image_volumes import Names
-from metalswarm.compose.services.volumes import DISPOSABLE, SEVERAL_REPLICAS, Consumer, is_disposable
+from metalswarm.compose.services.volumes import DISPOSABLE, Consumer, is_disposable, obstacle_of
 from metalswarm.settings.codec import decode, encode
 
 __all__ = ["describe_unasked_images", "with_image_data"]
@@ -19,7 +19,7 @@ _ORDER = "deploy.update_config.order"
 
 
 def with_image_data(plans: Plans, names: Names) -> Plans:
-    """Return the plans as if the Compose files had these volumes."""
+    """Return the plans as if the Compose files had these volumes. The program that makes the plans has no state."""
     return {stack: _completed(plan, names) for stack, plan in plans.items()}
 
 
@@ -37,8 +37,7 @@ def _completed(plan: Mapping[str, Any], names: Names) -> Mapping[str, Any]:
 
 
 def _without_data(name: str, settings: Mapping[str, Any]) -> Consumer:
-    several = SEVERAL_REPLICAS if int(settings.get("deploy.replicas", 1)) > 1 else ""
-    obstacle = "global service" if settings["deploy.mode"].startswith("global") else several
+    obstacle = obstacle_of(settings["deploy.mode"], int(settings.get("deploy.replicas", 1)), settings)
     return Consumer(name, obstacle, constraints=tuple(settings.get("deploy.placement.constraints", ())))
 
 

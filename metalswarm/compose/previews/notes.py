@@ -6,20 +6,22 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from metalswarm.cluster.preview import names_in_short
-from metalswarm.compose.consul import PREFIX_VARIABLE
+from metalswarm.compose.consul import unset_variables
 from metalswarm.compose.deployment import IGNORED
+from metalswarm.compose.services.routes import is_routed
+from metalswarm.compose.services.safe_updates import needs_long_start
 from metalswarm.compose.services.stages import Dependencies
 from metalswarm.compose.services.volumes import (
     ONE_HOST,
     PINNED,
-    SEVERAL_REPLICAS,
-    STAYS_WITH,
     UPDATE_KEYS,
+    consumer_in,
     consumers_in,
     pin_of,
 )
 from metalswarm.compose.source import Source
 from metalswarm.compose.syntax.document import entries
+from metalswarm.compose.syntax.service import ServiceSettings
 
 __all__ = ["SILENTLY", "find_notes"]
 
@@ -27,7 +29,6 @@ __all__ = ["SILENTLY", "find_notes"]
 _WITHOUT_EFFECT = ("env_file", "expose")
 SILENTLY = ("tmpfs",)
 """Keys that Docker ignores without a word. Source: docker/cli, cli/compose/convert/service.go."""
-_FIXED_ADDRESSES = ("ipv4_address", "ipv6_address")
 
 
 def find_notes(source: Source, normal: Mapping[str, Any]) -> Iterator[str]:
@@ -38,10 +39,9 @@ def find_notes(source: Source, normal: Mapping[str, Any]) -> Iterator[str]:
     ignored: dict[str, list[str]] = {}
     honoured = ("depends_on",) if Dependencies.of(source, normal).awaited_jobs else ()
     for name, service in (normal.get("services") or {}).items():
-        joined = [each for each in (service.get("networks") or {}).values() if each]
         keys = ["restart"] if _ignores_restart(service) else []
         keys += [key for key in (*IGNORED, *SILENTLY) if key in service and key not in (*_WITHOUT_EFFECT, *honoured)]
-        for key in (*keys, *(key for key in _FIXED_ADDRESSES if any(key in each for each in joined))):
+        for key in keys:
             ignored.setdefault(key, []).append(name)
     if ignored:
         each = [f"{key} ({', '.join(services)})" for key, services in ignored.items()]
@@ -54,22 +54,16 @@ def find_notes(source: Source, normal: Mapping[str, Any]) -> Iterator[str]:
     notes = (
         *_unset_variables(source, normal),
         *_data_notes(source.name, normal),
-        *_scattered_volumes(source.name, normal),
+        *_long_starts(source, normal),
     )
     yield from (f"{source.name}: {note}" for note in notes)
 
 
 def _unset_variables(source: Source, normal: Mapping[str, Any]) -> Iterator[str]:
-    def is_filled_in(service: str, variable: str) -> bool:
-        if source.consul and source.consul.covers(service):
-            return variable in source.consul.variables(source.name)
-        return variable == PREFIX_VARIABLE  # `lacks_access` decides about it
-
     unset = [
         (name, variable)
         for name, service in entries(normal, "services")
-        for variable, value in (service.get("environment") or {}).items()
-        if value is None and not is_filled_in(name, variable)
+        for variable in unset_variables(source.name, name, service, source.consul)
     ]
     if unset:
         services, variables = (sorted(set(names)) for names in zip(*unset, strict=True))
@@ -77,17 +71,12 @@ def _unset_variables(source: Source, normal: Mapping[str, Any]) -> Iterator[str]
         yield f"{who} no value for {names_in_short(variables)}; set it in `environment` of the stack"
 
 
-def _scattered_volumes(stack: str, normal: Mapping[str, Any]) -> Iterator[str]:
-    """Name the replicas that mount the volume of a bound service, and do not stay with it."""
-    consumers = list(consumers_in(stack, normal))
-    bound = {volume for consumer in consumers if consumer.is_bindable for volume in consumer.written}
-    for (name, service), consumer in zip((normal.get("services") or {}).items(), consumers, strict=True):
-        shared = sorted(bound.intersection(consumer.volumes))
-        is_decided = STAYS_WITH in ((service.get("deploy") or {}).get("labels") or {})
-        if shared and consumer.obstacle == SEVERAL_REPLICAS and not is_decided:
+def _long_starts(source: Source, normal: Mapping[str, Any]) -> Iterator[str]:
+    for name, service in entries(normal, "services") if source.read_as else ():
+        if is_routed(service) and needs_long_start(service, consumer_in(source.name, normal, name)):
             yield (
-                f"the replicas of {name} get a separate volume {shared[0]} on each host. To share one, add "
-                f"`{STAYS_WITH}: {shared[0]}` to its `deploy.labels`"
+                f"a version of {name} that never gets healthy is stopped only after 30 minutes, because the "
+                "service has data. Set `start_period` in its `healthcheck` to the time that its slowest start may take"
             )
 
 
@@ -96,9 +85,8 @@ def _data_notes(stack: str, normal: Mapping[str, Any]) -> Iterator[str]:
         deploy = service.get("deploy") or {}
         if one.stops_first and any((deploy.get(key) or {}).get("order") == "start-first" for key in UPDATE_KEYS):
             yield f"{name} is updated stop-first, not start-first, so that two containers never write its data at once"
-        paths = [what for what in one.other_data if not what.startswith("anonymous")]
-        labels = {**(service.get("labels") or {}), **(deploy.get("labels") or {})}
-        is_decided = labels.get(PINNED) in ("true", "false")
+        paths = one.other_data
+        is_decided = ServiceSettings(service).labels.get(PINNED) in ("true", "false")
         if pin_of(one.name) in one.written and one.obstacle:
             yield f"the label {PINNED} has no effect on {name} ({one.obstacle})"
         elif paths and not (one.obstacle or is_decided or any(map(ONE_HOST.match, one.constraints))):

@@ -11,9 +11,11 @@ from metalswarm.compose.builds.spec import withheld_paths
 from metalswarm.compose.builds.withholding import WITHHELD
 from metalswarm.compose.deployment import IGNORED, deployment_of
 from metalswarm.compose.digest import digest_with
-from metalswarm.compose.previews.first_start import LOGIN_FILES, WITHOUT_TARGET, password_files
+from metalswarm.compose.previews.changes import ALL_DEFAULTS
+from metalswarm.compose.previews.first_start import FAMILIES, LOGIN_FILES, WITHOUT_TARGET, password_files
 from metalswarm.compose.previews.notes import SILENTLY
 from metalswarm.compose.previews.volume_drivers import DRIVERS, driver_of
+from metalswarm.compose.services.databases import database_of
 from metalswarm.compose.services.min_replicas import minimums_in
 from metalswarm.compose.services.stages import Dependencies
 from metalswarm.compose.services.volumes import (
@@ -21,6 +23,7 @@ from metalswarm.compose.services.volumes import (
     SHARED,
     STAYS_WITH,
     consumers_in,
+    exclusive_mounts,
     mounts_in,
     without_shared_label,
 )
@@ -54,6 +57,7 @@ def plan_stack(source: Source, normal: Mapping[str, Any] | None, seed: bytes) ->
     plan = _Plan(source, normal, seed)
     data = list(plan.data())
     optional: dict[str, Any] = {"data": data, "awaited": sorted(Dependencies.of(source, normal).awaited_jobs)}
+    optional[FAMILIES] = plan.families()
     optional[LOGIN_FILES] = plan.login_files()
     optional[WITHOUT_TARGET] = plan.without_target()
     optional[DRIVERS] = plan.drivers()
@@ -62,7 +66,7 @@ def plan_stack(source: Source, normal: Mapping[str, Any] | None, seed: bytes) ->
     given = {key: value for key, value in optional.items() if value}
     if source.builds:
         given[WITHHELD] = withheld_paths(source.builds)
-    return {"digest": source.digest(seed), **plan.objects(), **given}
+    return {"digest": source.digest(seed), ALL_DEFAULTS: True, **plan.objects(), **given}
 
 
 class _Plan:
@@ -90,6 +94,14 @@ class _Plan:
             },
         }
 
+    def families(self) -> dict[str, str]:
+        found = {}
+        for name, service in (self._normal.get("services") or {}).items():
+            paths = [mount.target for mount in exclusive_mounts(mounts_in(self._stack, self._normal, service))]
+            if family := database_of(paths, service.get("image") or ""):
+                found[f"{self._stack}_{name}"] = family
+        return found
+
     def login_files(self) -> dict[str, dict[str, str]]:
         found: dict[str, dict[str, str]] = {}
         for service, settings in (self._normal.get("services") or {}).items():
@@ -116,7 +128,7 @@ class _Plan:
 
     def data(self) -> Iterator[dict[str, Any]]:
         for one in consumers_in(self._stack, self._normal):
-            if one.volumes or one.disposable or one.other_data:
+            if one.volumes or one.disposable or one.other_data or one.anonymous:
                 fields = encode(replace(one, cpus=0, memory=0, ports=(), labels={}, tasks=1))
                 yield {key: self._text("data", value) for key, value in fields.items()} | {"name": one.name}
 

@@ -286,7 +286,7 @@ class _Project:
         elif passwords := ", ".join(filter(PASSWORD.search, reading.unset)):
             yield Fault((), f"no value for {passwords} in {self.dotenv}", f"{given}; it may be empty")
         if not self.has_dotenv:
-            yield from default_passwords(self.documents, self._known, self.dotenv)
+            yield from default_passwords(self.documents, self._known, self.dotenv, ReadAs.COMPOSE)
         for what in self._cut:
             allowed = (
                 "single quotes around the value to keep the word, `${NAME:-}` for an optional variable, or no such word"

@@ -5,12 +5,21 @@ from __future__ import annotations
 import hashlib
 import re
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass
 from typing import Any
 
 from metalswarm.compose.services.min_replicas import minimum_in
-from metalswarm.compose.services.volumes import DISPOSABLE, UPDATE_KEYS, Mount, absolute, is_disposable, mounts_in
+from metalswarm.compose.services.volumes import (
+    DISPOSABLE,
+    Consumer,
+    Mount,
+    absolute,
+    consumer_in,
+    is_disposable,
+    mounts_in,
+    stopping_first,
+)
 from metalswarm.compose.syntax.objects import object_name
+from metalswarm.compose.syntax.service import ServiceSettings
 
 __all__ = ["FROM_IMAGE", "Names", "StackService", "named_in", "services_of", "with_image_volumes"]
 
@@ -28,30 +37,16 @@ def named_in(mounts: Iterable[Mount]) -> dict[str, str]:
     return {mount.target: mount.source for mount in mounts if FROM_IMAGE in mount.labels}
 
 
-@dataclass(frozen=True)
-class StackService:
+class StackService(ServiceSettings):
     """A service in the document of its Docker stack."""
 
-    stack: str
-    key: str
-    document: _Settings
+    def __init__(self, stack: str, key: str, document: _Settings) -> None:
+        super().__init__(document["services"][key])
+        self.stack, self.key, self.document, self.name = stack, key, document, f"{stack}_{key}"
 
     @property
-    def name(self) -> str:
-        return f"{self.stack}_{self.key}"
-
-    @property
-    def settings(self) -> _Settings:
-        settings: _Settings = self.document["services"][self.key]
-        return settings
-
-    @property
-    def deploy(self) -> _Settings:
-        return self.settings.get("deploy") or {}
-
-    @property
-    def labels(self) -> Mapping[str, str]:
-        return {**(self.settings.get("labels") or {}), **(self.deploy.get("labels") or {})}
+    def consumer(self) -> Consumer:
+        return consumer_in(self.stack, self.document, self.key)
 
     @property
     def mounts(self) -> dict[str, Mount]:
@@ -61,7 +56,7 @@ class StackService:
     @property
     def has_own_copies(self) -> bool:
         """True if its file asks for one task on each of several hosts, with the data of that host."""
-        return str(self.deploy.get("mode")).startswith("global") or bool(minimum_in(self.labels))
+        return self.is_global or bool(minimum_in(self.labels))
 
     def unnamed(self, declared: Iterable[str]) -> list[str]:
         """Return the paths that would get anonymous volumes. A mount of a parent directory does not prevent one."""
@@ -69,6 +64,10 @@ class StackService:
         anonymous = {path for path, mount in mounts.items() if mount.is_anonymous and not mount.read_only}
         paths = anonymous | ({*map(absolute, declared)} - mounts.keys())
         return sorted(path for path in paths if not is_disposable(self.labels, path))
+
+    def leaves_open(self, path: str) -> bool:
+        """Return True if only its image decides whether it gets a volume at a path."""
+        return absolute(path) in self.unnamed([path])
 
     def names(self, declared: Iterable[str], earlier: Mapping[str, str]) -> dict[str, str]:
         """Return the name of a volume for each path that needs one.
@@ -93,11 +92,10 @@ class StackService:
 
     def splits(self, paths: Collection[str]) -> tuple[str, str] | None:
         """Return the problem and its cure, if several replicas would each have their own data in these paths."""
-        replicas = int(self.deploy.get("replicas", 1))
-        if not paths or replicas < 2 or self.has_own_copies:
+        if not paths or self.replicas < 2 or self.has_own_copies:
             return None
         return (
-            f"has {replicas} replicas, and each new task would start with an empty volume at {', '.join(paths)}",
+            f"has {self.replicas} replicas, and each new task would start with an empty volume at {', '.join(paths)}",
             f"if these files may be lost, as in a cache, {self.disposable_edit(paths)}; "
             "if they are a database, set `replicas: 1` there",
         )
@@ -125,16 +123,9 @@ def with_image_volumes(stack: str, document: _Settings, names: Names) -> _Settin
         if paths := [path for path in service.unnamed(own) if path in own]:
             kept = [mount for mount in service.settings.get("volumes") or () if absolute(mount["target"]) not in paths]
             added = [{"type": "volume", "source": f"{own[path]}.{FROM_IMAGE}", "target": path} for path in paths]
-            services[service.key] = {**service.settings, "volumes": kept + added, "deploy": _for_data(service.deploy)}
+            services[service.key] = stopping_first({**service.settings, "volumes": kept + added})
             volumes |= {m["source"]: {"name": own[m["target"]], "labels": {FROM_IMAGE: "true"}} for m in added}
     if not services:
         return document
     volumes |= document.get("volumes") or {}
     return {**document, "services": {**document["services"], **services}, "volumes": volumes}
-
-
-def _for_data(deploy: _Settings) -> _Settings:
-    """Two versions must not write the data at once. A rollback might lead to a version without the volume."""
-    unsafe = {"start-first": "stop-first", "rollback": "pause"}
-    configs = {key: deploy[key] for key in UPDATE_KEYS if deploy.get(key)}
-    return {**deploy, **{key: {k: unsafe.get(v, v) for k, v in config.items()} for key, config in configs.items()}}

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from metalswarm.compose.services.safe_updates import is_meant_to_end
-from metalswarm.compose.services.volumes import UPDATE_KEYS, Consumer, Mount, exclusive_mounts, mounts_in
+from metalswarm.compose.services.volumes import UPDATE_KEYS, Mount, exclusive_mounts, mounts_in
 
 if TYPE_CHECKING:
     from metalswarm.compose.checked import CheckedService
@@ -57,7 +57,6 @@ def check_minimum(service: CheckedService) -> Iterator[str]:
             _check_pace(service, key)
             _check_order(service, key, mounts)
         _check_health(service)
-        yield from _unprotected(service, mounts)
 
 
 def _check_order(service: CheckedService, key: str, mounts: list[Mount]) -> None:
@@ -74,16 +73,6 @@ def _check_health(service: CheckedService) -> None:
         what = f"is missing or disabled, so {MIN_REPLICAS} would count a replica that has not caught up"
         allowed = "a command that succeeds once the replica has all data; repeat the image's own check if it does that"
         service.refuse_update(("healthcheck", "test"), what, allowed)
-
-
-def _unprotected(service: CheckedService, mounts: list[Mount]) -> Iterator[str]:
-    """Yield a warning for the data that the label does not protect."""
-    warning = f"{service.stack.name}: warning: {service.name} has {MIN_REPLICAS}"
-    for data in Consumer(service.name).mounting(mounts, {}).other_data:
-        yield (
-            f"{warning}, which does not keep an installation from erasing the last copy of its "
-            f"{service.stack.source.masked(data)}. Keep the data in a named volume without `driver_opts`"
-        )
 
 
 def _check_replicas(service: CheckedService, minimum: int) -> None:

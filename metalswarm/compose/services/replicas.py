@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING
 
 from metalswarm.compose.services.min_replicas import MIN_REPLICAS
@@ -28,12 +28,14 @@ def has_undecided_data(service: Consumer, labels: Mapping[str, str]) -> bool:
     return _is_undecided(service, labels) and bool(_volumes(service.exclusive) or _directories(service, labels))
 
 
-def check_replicas(checked: CheckedService, service: Consumer) -> None:
+def check_replicas(checked: CheckedService, service: Consumer, bound: Collection[str]) -> None:
     """Refuse replicas that would write the same files, or different files on each host, without being asked to.
 
     The translation has already put the replicas of a shared volume on one host, unless their file spreads them.
+
+    :param bound: the volumes that other services keep on one host.
     """
-    labels = {**(checked.settings.get("labels") or {}), **(checked.deploy.get("labels") or {})}
+    labels = checked.labels
     if not _is_undecided(service, labels):
         return
     apart = f'`{STAYS_WITH}: ""` in `deploy.labels` for separate files on each host, without moves and backups'
@@ -49,13 +51,16 @@ def check_replicas(checked: CheckedService, service: Consumer) -> None:
             f"1, as for a database; `{STAYS_WITH}: {pin_of(service.name)}` in `deploy.labels` if they may share it on "
             f'one host; `{PINNED}: "false"` there if all hosts share it; or {apart}'
         )
-    elif anonymous := [what for what in service.other_data if what.startswith("anonymous")]:
-        what = f"is too many for the {anonymous[0]}: each new task would start with an empty one"
-        path = anonymous[0].removeprefix("anonymous volume ")
+    elif service.anonymous:
+        path = service.anonymous[0]
+        what = f"is too many for the anonymous volume {path}: each new task would start with an empty one"
         allowed = f"1, as for a database; or `{DISPOSABLE}: {path}` in `deploy.labels` if the files may be lost"
     elif service.shared:
         what = f"gives each host different files in the volume {service.shared[0]}, because the replicas are spread"
         allowed = f"`{STAYS_WITH}: {service.shared[0]}` in `deploy.labels` to keep them together; or {apart}"
+    elif read := [volume for volume in service.volumes if volume in bound]:
+        what = f"gives the replicas on other hosts an empty volume, because {read[0]} is bound to one host"
+        allowed = f"`{STAYS_WITH}: {read[0]}` in `deploy.labels` to keep them with it; or {apart}"
     else:
         return
     checked.refuse_update(("deploy", "replicas"), what, allowed, value=checked.deploy["replicas"])
@@ -72,4 +77,4 @@ def _volumes(names: tuple[str, ...]) -> list[str]:
 def _directories(service: Consumer, labels: Mapping[str, str]) -> list[str]:
     """Describe its paths on the hosts. A name like `data-{{.Task.Slot}}` asks for a volume for each replica."""
     described = () if labels.get(PINNED) == "false" else service.other_data
-    return [what for what in described if not what.startswith("anonymous") and "{{" not in what]
+    return [what for what in described if "{{" not in what]

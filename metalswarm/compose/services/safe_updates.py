@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from metalswarm.compose.services.routes import is_routed
 from metalswarm.compose.services.volumes import Consumer, consumers_in, exclusive_mounts, mounts_in
 from metalswarm.compose.syntax.objects import object_name, used_networks
 
-__all__ = ["is_meant_to_end", "start_interval", "with_request_defaults", "with_safe_updates"]
+if TYPE_CHECKING:
+    from metalswarm.compose.source import Source
+
+__all__ = ["is_meant_to_end", "needs_long_start", "start_interval", "with_defaults", "with_safe_updates"]
 
 # A task that crashes in this time stops the update before it reaches the next task.
 _DELAY = "10s"
@@ -19,8 +22,42 @@ _SHORT_DELAY = "2s"
 _MONITOR = "10s"
 _GRACE = "30s"
 _START_INTERVAL = "1s"
+# The period ends with the first passed check, so it delays only the failure of a task that never gets healthy.
+_START_PERIOD = "5m0s"
+_START_PERIOD_WITH_DATA = "30m0s"
 
 _Settings = Mapping[str, Any]
+
+
+def with_defaults(source: Source, written: _Settings) -> dict[str, Any]:
+    """Fill in all defaults of a Docker stack. They depend on each service's data, so add the images' volumes first.
+
+    :param written: its document without defaults.
+    """
+    document = _with_start_periods(source.name, written) if source.read_as else written
+    if source.safe_updates:
+        document = with_safe_updates(source.name, document)
+    services = {name: _with_request_defaults(service) for name, service in (document.get("services") or {}).items()}
+    return {**document, "services": services}
+
+
+def _with_start_periods(stack: str, normal: _Settings) -> _Settings:
+    """Give slow starts their time. A failed health check only informs in Compose, but ends the task in Swarm."""
+    services = dict(normal.get("services") or {})
+    for name, consumer in zip(list(services), consumers_in(stack, normal), strict=True):
+        if check := _health_check(services[name]):
+            period = _START_PERIOD_WITH_DATA if needs_long_start(services[name], consumer) else _START_PERIOD
+            services[name] = {
+                **services[name],
+                "healthcheck": {**check, "start_period": check.get("start_period", period)},
+            }
+    return {**normal, "services": services}
+
+
+def needs_long_start(service: _Settings, consumer: Consumer) -> bool:
+    """Return True if it gets the time for a database's recovery. A service with shared volumes counts as stateless."""
+    check = _health_check(service)
+    return bool(check and "start_period" not in check and (consumer.exclusive or consumer.other_data))
 
 
 def with_safe_updates(stack: str, normal: _Settings) -> dict[str, Any]:
@@ -52,13 +89,8 @@ def _delay(service: _Settings) -> str:
     return _SHORT_DELAY if has_one_task or (is_routed(service) and _health_check(service).get("test")) else _DELAY
 
 
-def with_request_defaults(normal: _Settings) -> dict[str, Any]:
-    """Fill in the settings with which a new task gets requests soon, and an old one finishes its requests."""
-    services = {name: _with_request_defaults(service) for name, service in (normal.get("services") or {}).items()}
-    return {**normal, "services": services}
-
-
 def _with_request_defaults(service: _Settings) -> _Settings:
+    """Fill in the settings with which a new task gets requests soon, and an old one finishes its requests."""
     if is_meant_to_end(service):
         return service
     if is_routed(service):

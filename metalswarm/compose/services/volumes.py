@@ -11,6 +11,7 @@ from typing import Any
 from metalswarm.compose.syntax.constraints import NODE_LABELS
 from metalswarm.compose.syntax.names import PORTAINER
 from metalswarm.compose.syntax.objects import object_name
+from metalswarm.compose.syntax.service import ServiceSettings
 
 __all__ = [
     "BY_HAND",
@@ -28,6 +29,7 @@ __all__ = [
     "Mount",
     "absolute",
     "bound_volumes",
+    "consumer_in",
     "consumers_in",
     "custom_volumes",
     "exclusive_mounts",
@@ -36,7 +38,9 @@ __all__ = [
     "is_system_path",
     "local_device",
     "mounts_in",
+    "obstacle_of",
     "pin_of",
+    "stopping_first",
     "with_volumes",
     "without_shared_label",
 ]
@@ -140,7 +144,8 @@ class Consumer:
     :ivar volumes: its named local volumes, except disposable ones.
     :ivar written: those of `volumes` that it may write.
     :ivar shared: the volumes in `written` that two of its versions may use at once.
-    :ivar other_data: descriptions of writable data outside named volumes.
+    :ivar other_data: descriptions of writable data that is in neither a plain nor an anonymous volume.
+    :ivar anonymous: paths of its writable anonymous volumes, except disposable ones.
     :ivar constraints: without those that bind it.
     :ivar cpus, memory: reservations of a task, in billionths of a CPU and in bytes.
     :ivar ports: published in host mode, as in `80/tcp`.
@@ -163,6 +168,7 @@ class Consumer:
     follows: str = ""
     tasks: int = 1
     shared: tuple[str, ...] = ()
+    anonymous: tuple[str, ...] = ()
 
     @property
     def exclusive(self) -> tuple[str, ...]:
@@ -183,20 +189,18 @@ class Consumer:
 
         :param labels: of the service and of its containers.
         """
-        named, disposable, other = [], [], []
+        named, disposable, other, anonymous = [], [], [], []
         if labels.get(PINNED) == "true":
             named.append(Mount("volume", pin_of(self.name), ""))
         if follows := labels.get(STAYS_WITH) or "":
             named.append(Mount("volume", follows, "", read_only=True))
-        for mount in mounts:
-            if mount.kind not in ("bind", "volume") or mount.driver != "local":
-                continue
-            if mount.is_anonymous and is_disposable(labels, mount.target):
-                continue
+        for mount in (mount for mount in mounts if _may_hold_local_data(mount, labels)):
             if mount.labels.get(DISPOSABLE) == "true":
                 disposable.append(mount.source)
             elif mount.is_plain_volume:
                 named.append(mount)
+            elif mount.is_anonymous and not mount.options:
+                anonymous.append(mount.target)
             # Portainer's agents mount the directory of all volumes in order to browse it.
             elif not mount.read_only and self.name != f"{PORTAINER}_agent" and (what := _describe(mount)):
                 other.append(what)
@@ -209,8 +213,15 @@ class Consumer:
             follows=follows,
             disposable=tuple(disposable),
             other_data=tuple(other),
+            anonymous=tuple(anonymous),
             labels={mount.source: mount.labels for mount in named if mount.labels},
         )
+
+
+def _may_hold_local_data(mount: Mount, labels: Mapping[str, str]) -> bool:
+    if mount.is_anonymous and (mount.read_only or is_disposable(labels, mount.target)):
+        return False
+    return mount.kind in ("bind", "volume") and mount.driver == "local"
 
 
 def _sources(mounts: Iterable[Mount]) -> tuple[str, ...]:
@@ -221,6 +232,13 @@ def exclusive_mounts(mounts: Iterable[Mount]) -> list[Mount]:
     """Return the mounts whose data two versions must not write at once, whether or not it is bound to a host."""
     written = (mount for mount in mounts if not mount.read_only and not mount.is_shared)
     return [mount for mount in written if mount.kind == "volume" or (mount.kind == "bind" and _describe(mount))]
+
+
+def stopping_first(service: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the settings of a service without `order: start-first`, with which two versions would write its data."""
+    deploy = service.get("deploy") or {}
+    starting = [key for key in UPDATE_KEYS if (deploy.get(key) or {}).get("order") == "start-first"]
+    return {**service, "deploy": {**deploy, **{key: {**deploy[key], "order": "stop-first"} for key in starting}}}
 
 
 def without_shared_label(volume: Mapping[str, Any]) -> dict[str, Any]:
@@ -249,7 +267,7 @@ def _describe(mount: Mount) -> str:
         return f"volume {mount.source} on {device}"
     if mount.options.get("device"):  # NFS, CIFS, tmpfs
         return ""
-    return f"volume {mount.source}" if mount.source else f"anonymous volume {mount.target}"
+    return f"volume {mount.source or mount.target}"
 
 
 def consumers_in(stack: str, normal: Mapping[str, Any]) -> Iterator[Consumer]:
@@ -257,25 +275,33 @@ def consumers_in(stack: str, normal: Mapping[str, Any]) -> Iterator[Consumer]:
 
     :param normal: result of `docker stack config`.
     """
-    for name, service in (normal.get("services") or {}).items():
-        deploy = service.get("deploy") or {}
-        reserved = (deploy.get("resources") or {}).get("reservations") or {}
-        labels = {**(service.get("labels") or {}), **(deploy.get("labels") or {})}
-        replicas = int(deploy.get("replicas", 1))
-        several = SEVERAL_REPLICAS if replicas > 1 and not labels.get(STAYS_WITH) else ""
-        yield Consumer(
-            f"{stack}_{name}",
-            obstacle="global service" if str(deploy.get("mode")).startswith("global") else several,
-            constraints=with_volumes((deploy.get("placement") or {}).get("constraints") or ()),
-            cpus=int(float(reserved.get("cpus") or 0) * 1e9),
-            memory=int(reserved.get("memory") or 0),
-            ports=tuple(
-                f"{port['published']}/{port.get('protocol') or 'tcp'}"
-                for port in service.get("ports") or ()
-                if port.get("mode") == "host" and port.get("published")
-            ),
-            tasks=1 if several else max(replicas, 1),
-        ).mounting(mounts_in(stack, normal, service), labels)
+    return (consumer_in(stack, normal, key) for key in normal.get("services") or ())
+
+
+def consumer_in(stack: str, normal: Mapping[str, Any], key: str) -> Consumer:
+    service = ServiceSettings(normal["services"][key])
+    reserved = (service.deploy.get("resources") or {}).get("reservations") or {}
+    obstacle = obstacle_of(service.mode, service.replicas, service.labels)
+    return Consumer(
+        f"{stack}_{key}",
+        obstacle,
+        constraints=with_volumes((service.deploy.get("placement") or {}).get("constraints") or ()),
+        cpus=int(float(reserved.get("cpus") or 0) * 1e9),
+        memory=int(reserved.get("memory") or 0),
+        ports=tuple(
+            f"{port['published']}/{port.get('protocol') or 'tcp'}"
+            for port in service.settings.get("ports") or ()
+            if port.get("mode") == "host" and port.get("published")
+        ),
+        tasks=1 if obstacle else max(service.replicas, 1),
+    ).mounting(mounts_in(stack, normal, service.settings), service.labels)
+
+
+def obstacle_of(mode: str, replicas: int, labels: Mapping[str, str]) -> str:
+    """Return why a service of a Compose file cannot be bound to a host; empty if it can."""
+    if mode.startswith("global"):
+        return "global service"
+    return SEVERAL_REPLICAS if replicas > 1 and not labels.get(STAYS_WITH) else ""
 
 
 def custom_volumes(stack: str, normal: Mapping[str, Any]) -> set[str]:

@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
 from metalswarm.cluster.preview import names_in_short
+from metalswarm.compose.meaning import ReadAs
 from metalswarm.compose.source import Fault
 from metalswarm.compose.syntax.document import Text, entries, texts
 from metalswarm.compose.translating.translated import Translated
@@ -35,11 +36,18 @@ def used_defaults(documents: Sequence[Mapping[str, Any]], known: Collection[str]
         yield f"there is no {dotenv}, so the defaults of {names} are used. Create it, empty if they are right"
 
 
-def default_passwords(documents: Sequence[Mapping[str, Any]], known: Collection[str], dotenv: str) -> Iterator[Fault]:
+def default_passwords(
+    documents: Sequence[Mapping[str, Any]], known: Collection[str], dotenv: str, read_as: ReadAs | None
+) -> Iterator[Fault]:
     """Refuse the passwords that get their default in a project without `.env`, as in a new clone."""
     if names := [*filter(PASSWORD.search, _with_default(documents, known))]:
         what = f"there is no {dotenv}, so {names_in_short(names)} would get the default that anybody can read"
-        yield Fault((), what, "a value in that file or in `secrets` of the stack; an empty file accepts the default")
+        yield Fault((), what, f"{password_cure(read_as)}; an empty file accepts the default")
+
+
+def password_cure(read_as: ReadAs | None) -> str:
+    """With `compose: false`, no value comes from `.env`."""
+    return f"a value in {'that file or in ' if read_as else ''}`secrets` of the stack"
 
 
 def _with_default(documents: Sequence[Mapping[str, Any]], known: Collection[str]) -> list[str]:

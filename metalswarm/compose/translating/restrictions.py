@@ -1,11 +1,11 @@
-"""Settings that confine a container in Docker Compose, and that a Swarm service would silently run without."""
+"""Settings that confine or equip a container in Docker Compose, and that a Swarm service would silently run without."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Sequence
 
-__all__ = ["RESTRICTIONS", "dropped_restriction", "restricts_bridge"]
+__all__ = ["FIXED_ADDRESSES", "NEEDS", "RESTRICTIONS", "dropped_need", "dropped_restriction", "restricts_bridge"]
 
 RESTRICTIONS = {
     "security_opt": "a service without it; Swarm has `cap_drop`, `read_only` and `user`",
@@ -17,7 +17,24 @@ RESTRICTIONS = {
 }
 """Keys of a service that have no translation, with what is allowed."""
 
-_TRANSLATED = ("tmpfs", "network_mode")
+NEEDS = {
+    "privileged": "`cap_add` with the capabilities that it needs",
+    **dict.fromkeys(("devices", "device_cgroup_rules"), "a service without devices"),
+    "gpus": "generic_resources in `deploy.resources.reservations`",
+    "group_add": "a group in `user`, like 1000:44",
+    "ipc": "`shm_size` for more shared memory",
+    **dict.fromkeys(("cgroup", "pid", "userns_mode", "uts"), "a namespace of its own"),
+    "runtime": "`default-runtime` in `docker.daemon` of a pool",
+    **dict.fromkeys(("post_start", "pre_stop"), "a step in `entrypoint`"),
+    "volumes_from": "the same named volume in both services",
+}
+"""The same for keys without which a service would not do its work."""
+
+FIXED_ADDRESSES = ("ipv4_address", "ipv6_address")
+
+_TRANSLATED, _TRANSLATED_NEEDS = ("tmpfs", "network_mode"), ("network_mode", "shm_size")
+# Swarm gives each container what these values ask for.
+_USUAL = ("", "false", "private", "shareable", "runc", "bridge", "default")
 # Without these values, a container is confined as much or more.
 _PERMISSIVE = re.compile(r"\w+[:=]unconfined|label[:=]disable|no-new-privileges[:=]false|-1|host|bridge|default|")
 _BRIDGE = "com.docker.network.bridge."
@@ -30,6 +47,12 @@ def dropped_restriction(key: str, values: Sequence[str], *, is_translated: bool 
     """
     is_dropped = key in RESTRICTIONS or (key in _TRANSLATED and not is_translated)
     return is_dropped and not all(map(_PERMISSIVE.fullmatch, values))
+
+
+def dropped_need(key: str, values: Sequence[str], *, is_translated: bool = True) -> bool:
+    """Do the same for a key that gives a service more than the usual."""
+    is_dropped = key in NEEDS or (key in _TRANSLATED_NEEDS and not is_translated)
+    return is_dropped and any(value.lower() not in _USUAL for value in values)
 
 
 def restricts_bridge(option: str, value: str) -> bool:

@@ -8,8 +8,9 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from metalswarm.compose.meaning import Implied
-from metalswarm.compose.services.volumes import Consumer, Mount, consumers_in, mounts_in
+from metalswarm.compose.services.volumes import Consumer, Mount, consumer_in, mounts_in
 from metalswarm.compose.source import Fault
+from metalswarm.compose.syntax.service import ServiceSettings
 from metalswarm.settings.problems import Path
 
 __all__ = ["LARGEST_CONFIG", "MOST_FILES", "TOO_LARGE", "Local", "LocalFile", "Service", "Translated"]
@@ -87,30 +88,21 @@ class Translated:
 
 
 @dataclass(frozen=True)
-class Service:
+class Service(ServiceSettings):
     """A service in translation.
 
     :ivar read: Compose's reading of it.
-    :ivar keys: its settings for Swarm.
+    :ivar settings: for Swarm.
     """
 
     stack: Translated
     name: str
     read: Mapping[str, Any] = field(repr=False)
-    keys: dict[str, Any] = field(default_factory=dict, repr=False)
+    settings: dict[str, Any] = field(default_factory=dict, repr=False)
 
     @property
-    def labels(self) -> Mapping[str, str]:
-        """Labels of the service and of its containers."""
-        return {**self.keys.get("labels", {}), **self.keys.get("deploy", {}).get("labels", {})}
-
-    @property
-    def replicas(self) -> int:
-        return int(self.keys.get("deploy", {}).get("replicas", 1))
-
-    @property
-    def is_global(self) -> bool:
-        return str(self.keys.get("deploy", {}).get("mode")).startswith("global")
+    def keys(self) -> dict[str, Any]:
+        return self.settings
 
     @property
     def mounts(self) -> list[Mount]:
@@ -119,7 +111,7 @@ class Service:
     @property
     def consumer(self) -> Consumer:
         """The service's data, as far as it is translated."""
-        return next(consumers_in(self.stack.stack, {**self.stack.document, "services": {self.name: self.keys}}))
+        return consumer_in(self.stack.stack, self.stack.document, self.name)
 
     def free_name(self, purpose: str, taken: Collection[str]) -> str:
         """Return a name for a new object of this service."""

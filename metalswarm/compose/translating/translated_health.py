@@ -5,12 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from metalswarm.compose.services.routes import is_routed
 from metalswarm.compose.translating.translated import Service
 
-# The period ends with the first passed check, so it delays only the failure of a task that never gets healthy.
-_START_PERIOD = "5m0s"
-_START_PERIOD_WITH_DATA = "30m0s"
 # The name alone is not enough: in `pg_isready -U postgres`, it is a user.
 _BEFORE_HOST = r"(?://|@|/dev/tcp/|\s-[hH]\s*|\bhost(?:name)?[=\s]|\b(?:curl|nc|nslookup|ping|wget)\s(?:[^|;&]*\s)?)"
 
@@ -20,21 +16,8 @@ def adapt_health_check(service: Service) -> None:
     check = service.keys.get("healthcheck")
     if not check or check.get("disable") or check.get("test") == ["NONE"]:
         return
-    if "start_period" not in check:
-        _add_start_period(service)
     for name in _own_names_in_check(service):
         _resolve_locally(service, name)
-
-
-def _add_start_period(service: Service) -> None:
-    """Give a database time for its recovery. A service with shared volumes counts as stateless."""
-    has_data = service.consumer.exclusive or service.consumer.other_data
-    service.keys["healthcheck"]["start_period"] = _START_PERIOD_WITH_DATA if has_data else _START_PERIOD
-    if has_data and is_routed(service.keys):
-        service.note(
-            f"a version of {service.name} that never gets healthy is stopped only after 30 minutes, because the "
-            "service has data. Set `start_period` in its `healthcheck` to the time that its slowest start may take"
-        )
 
 
 def _own_names_in_check(service: Service) -> Iterator[str]:

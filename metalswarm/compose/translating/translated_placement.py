@@ -67,7 +67,7 @@ def _describe(members: Sequence[Service]) -> str:
 
 def _pin(service: Service) -> None:
     """Keep a service with data in a path of its host on that host, unless the file says otherwise."""
-    paths = [what for what in service.consumer.other_data if not what.startswith("anonymous")]
+    paths = service.consumer.other_data
     if not paths or PINNED in service.labels:
         return
     # Also with a constraint for one host: only a pin keeps an installation from erasing the data, and has a backup.

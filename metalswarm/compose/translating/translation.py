@@ -9,14 +9,19 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
 from metalswarm.cluster.preview import names_in_short
-from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
 from metalswarm.compose.normal_form import MTU_OPTION
-from metalswarm.compose.services.routes import DOMAIN, service_labels
-from metalswarm.compose.services.schedules import AWAITED_JOB, is_scheduled
 from metalswarm.compose.translating import translated_mounts as mounts
 from metalswarm.compose.translating.adaptation import adapt_services
-from metalswarm.compose.translating.restrictions import RESTRICTIONS, dropped_restriction, restricts_bridge
+from metalswarm.compose.translating.restrictions import (
+    FIXED_ADDRESSES,
+    NEEDS,
+    RESTRICTIONS,
+    dropped_need,
+    dropped_restriction,
+    restricts_bridge,
+)
 from metalswarm.compose.translating.translated import Local, Service, Translated
+from metalswarm.compose.translating.translated_jobs import RESTART_CONDITIONS, find_job
 
 __all__ = ["OVERLAY_OPTIONS", "SERVICE_KEYS", "is_literal_template", "local_paths", "translate"]
 
@@ -30,9 +35,6 @@ _HOST = "host"
 # Names of `uname -m`, which constraints compare.
 _MACHINES = {"amd64": "x86_64", "arm64": "aarch64"}
 _SWARM_TEMPLATE = re.compile(r"\{\{-?\s*(index )?\.(Service|Node|Task)\.")
-_COMPLETED = "service_completed_successfully"
-_CONDITIONS = {"no": "none", "always": "any", "unless-stopped": "any"}
-_ATTEMPTS, _DELAY = 10, "10s"
 
 
 def local_paths(read: Mapping[str, Any]) -> Iterator[str]:
@@ -95,7 +97,7 @@ def _service(service: Service) -> None:
         if not key.startswith("x-"):
             service.refuse(key, "has no equivalent in Swarm", "a service without it")
     _aliases(service)
-    _one_shot(service)
+    find_job(service)
     deploy = service.keys.get("deploy", {})
     if deploy.get("mode", "").endswith("-job"):
         # A job often inherits this key from the application's anchor, and Swarm refuses it.
@@ -114,17 +116,9 @@ def _ignored(service: Service, key: str, value: Any) -> None:
     service.ignore(key)
 
 
-def _refused(allowed: str, *harmless: str) -> _Rule:
-    """Return the rule for a key without which a service would not do its work.
-
-    :param harmless: values that make no difference.
-    """
-
-    def rule(service: Service, key: str, value: Any) -> None:
-        if value and value not in harmless:
-            service.refuse(key, "has no equivalent in Swarm", allowed)
-
-    return rule
+def _need(service: Service, key: str, value: Any) -> None:
+    if value and dropped_need(key, [str(value)]):
+        service.refuse(key, "has no equivalent in Swarm", NEEDS[key])
 
 
 def _restriction(service: Service, key: str, value: Any) -> None:
@@ -174,7 +168,7 @@ def _platform(service: Service, key: str, platform: str) -> None:
 
 def _restart(service: Service, key: str, restart: str) -> None:
     """Keep `on-failure`, which Docker translates itself, and typos for a later check. Swarm's default is `always`."""
-    if restart and restart not in _CONDITIONS:
+    if restart and restart not in RESTART_CONDITIONS:
         service.keys[key] = restart
 
 
@@ -244,7 +238,7 @@ def _networks(service: Service, key: str, networks: Mapping[str, Any]) -> None:
     for name, options in networks.items():
         service.at(key)[name] = {"aliases": list((options or {}).get("aliases") or ())}
         for option in sorted((options or {}).keys() - {"aliases", "priority"}):
-            if option in ("ipv4_address", "ipv6_address"):
+            if option in FIXED_ADDRESSES:
                 what = "is a fixed address, which Swarm gives to no task"
                 service.refuse(f"{key}.{name}.{option}", what, f"none; other services use the name {service.name}")
             else:
@@ -273,67 +267,6 @@ def _aliases(service: Service) -> None:
         if options is not None:
             aliases = list(dict.fromkeys([*options["aliases"], *wanted]))
             networks[name] = {"aliases": aliases} if aliases else None
-
-
-def _restarts(read: Mapping[str, Any]) -> str:
-    """Return the restart condition of a service in Swarm's words; empty if the file has none."""
-    policy = (read.get("deploy") or {}).get("restart_policy") or {}
-    written = str(policy.get("condition") or read.get("restart") or "").partition(":")[0]
-    return _CONDITIONS.get(written, written)
-
-
-def _may_end(service: Service) -> bool:
-    """Return True if a service looks like a setup step. Workers look the same, so the user must decide."""
-    if condition := _restarts(service.read):
-        return condition != "any"
-    is_exception = any(map(_restarts, service.stack.read["services"].values()))
-    return is_exception or any(service.read.get(key) for key in ("command", "entrypoint", "depends_on"))
-
-
-def _one_shot(service: Service) -> None:
-    """Make a job of a service that is meant to end. Swarm would start it again and again."""
-    read, others = service.read, service.stack.read["services"].values()
-    awaited = {
-        other["depends_on"][service.name]["condition"]
-        for other in others
-        if service.name in other.get("depends_on", ())
-    }
-    if is_scheduled(read):
-        if _COMPLETED in awaited:
-            service.refuse(f"deploy.labels.{SCHEDULE_LABEL}", *AWAITED_JOB)
-        return
-    serves = "service_healthy" in awaited or _takes_requests(read)
-    # Without replicas, it waits for a scheduler to scale it.
-    ends = _COMPLETED in awaited or (_restarts(read) == "none" and not serves and not awaited and service.replicas > 0)
-    deploy = service.keys.get("deploy", {})
-    if _COMPLETED in awaited and deploy.get("mode") in ("replicated", "global"):
-        what = "makes Swarm start it again and again, and no service would wait for its end"
-        service.refuse("deploy.mode", what, "replicated-job, or another `condition` in `depends_on`", deploy["mode"])
-    if not ends or "mode" in deploy:
-        if read.get("restart") == "no":
-            service.ignore("restart")
-        if not serves and "mode" not in deploy and _may_end(service):
-            service.stack.may_end.append(service.name)
-        return
-    _make_job(service, is_awaited=_COMPLETED in awaited)
-
-
-def _make_job(service: Service, *, is_awaited: bool) -> None:
-    deploy = service.at("deploy")
-    deploy["mode"], how = "replicated-job", "runs once per deployment"
-    if "restart_policy" not in deploy and "restart" not in service.keys:
-        # Only an awaited job starts after the services that it needs. For another job, they may not be ready.
-        if service.read.get("depends_on") and not (is_awaited and _restarts(service.read) == "none"):
-            deploy["restart_policy"] = {"condition": "on-failure", "delay": _DELAY, "max_attempts": _ATTEMPTS}
-            how += f", with up to {_ATTEMPTS} retries"
-        else:
-            deploy["restart_policy"] = {"condition": "none"}
-    if not is_awaited:
-        service.note(f"{service.name} is a job that {how}. If it should keep running, set `deploy.mode: replicated`")
-
-
-def _takes_requests(read: Mapping[str, Any]) -> bool:
-    return DOMAIN in service_labels(read) or any(read.get(key) for key in ("ports", "expose", "healthcheck"))
 
 
 def _named(result: Translated, name: str, entry: Mapping[str, Any] | None) -> dict[str, Any]:
@@ -451,14 +384,6 @@ _RULES: Mapping[str, _Rule] = {
         _ignored,
     ),
     **dict.fromkeys(RESTRICTIONS, _restriction),
-    "privileged": _refused("`cap_add` with the capabilities that it needs"),
-    **dict.fromkeys(("devices", "device_cgroup_rules"), _refused("a service without devices")),
-    "gpus": _refused("generic_resources in `deploy.resources.reservations`"),
-    "group_add": _refused("a group in `user`, like 1000:44"),
-    "ipc": _refused("`shm_size` for more shared memory", "private", "shareable"),
-    **dict.fromkeys(("cgroup", "pid", "userns_mode", "uts"), _refused("a namespace of its own", "private")),
-    "runtime": _refused("`default-runtime` in `docker.daemon` of a pool", "runc"),
-    **dict.fromkeys(("post_start", "pre_stop"), _refused("a step in `entrypoint`")),
-    "volumes_from": _refused("the same named volume in both services"),
+    **dict.fromkeys(NEEDS, _need),
 }
 SERVICE_KEYS = frozenset(_RULES)

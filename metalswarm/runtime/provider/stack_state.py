@@ -13,7 +13,15 @@ from metalswarm.runtime.provider.process import process
 from metalswarm.settings.secrets.saved_secrets import OURS
 from metalswarm.settings.spec import OnLeave
 
-__all__ = ["find_empty", "has_swarm", "may_reinstall", "read_architecture", "read_built", "read_resources"]
+__all__ = [
+    "find_empty",
+    "has_swarm",
+    "may_reinstall",
+    "read_architecture",
+    "read_built",
+    "read_resources",
+    "read_stacks_state",
+]
 
 _MEMBERS = ("ConsulMember", "SwarmNode")
 
@@ -73,6 +81,13 @@ def read_resources(owner: str, journal: Iterable[UnsavedChange]) -> Built:
     stacks = {cluster: tuple(props["stacks"]) for cluster, props in deployments.items()}
     services = {cluster: tuple(props.get("deployed") or ()) for cluster, props in deployments.items()}
     return Built(stored, killed, stacks, services)
+
+
+def read_stacks_state(owner: str) -> dict[str, tuple[dict[str, Any], dict[str, Any]]]:
+    """Return inputs and outputs of `DockerStacks` by cluster id; nothing if the state cannot be read."""
+    resources = _resources(owner, read_revealed_state) or ()
+    stored = (one for kind, one in resources if kind == "DockerStacks" and one["type"].startswith(OURS))
+    return {str(one["inputs"]["cluster"]): (one["inputs"], one.get("outputs") or {}) for one in stored}
 
 
 def may_reinstall(owner: str) -> bool:

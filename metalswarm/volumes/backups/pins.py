@@ -6,12 +6,12 @@ from collections.abc import Collection
 from typing import Any
 
 from metalswarm.advice import restart_docker
-from metalswarm.compose.services.volumes import pin_of
+from metalswarm.compose.services.volumes import is_system_path, pin_of
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.host.connection import connect_quietly
 from metalswarm.volumes.backups.repositories import BACKUP, run_job
-from metalswarm.volumes.decisions.mounts import is_system_path, is_within, pinned_directories, with_devices
+from metalswarm.volumes.decisions.mounts import is_within, pinned_directories, with_devices
 from metalswarm.volumes.records.hosts import RunNotes
 from metalswarm.volumes.records.record import Record
 from metalswarm.volumes.stock.census_spec import Copy

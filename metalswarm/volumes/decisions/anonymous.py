@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import cached_property
 
 from metalswarm.compose.services.image_volumes import StackService, named_in, with_image_volumes
@@ -42,7 +42,8 @@ class Naming:
         """The volumes whose data must be kept, each with the mount that takes its place."""
         service = self.service
         names = {service.name: service.names(self._paths, named_in(self.live))}
-        mounts = replace(service, document=with_image_volumes(service.stack, service.document, names)).mounts
+        document = with_image_volumes(service.stack, service.document, names)
+        mounts = StackService(service.stack, service.key, document).mounts
         return {
             volume: mounts[volume.path]
             for volume in self.found

@@ -10,15 +10,11 @@ import posixpath
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 
-from metalswarm.compose.services.volumes import DISPOSABLE, NO_DATA, Mount, local_device
+from metalswarm.compose.services.volumes import DISPOSABLE, Mount, is_system_path, local_device
 
 
 def is_within(path: str, directory: str) -> bool:
     return f"{path}/".startswith(f"{directory.rstrip('/')}/")
-
-
-def is_system_path(path: str) -> bool:
-    return f"{path}/".startswith(NO_DATA) or path.endswith((".sock", ".socket"))
 
 
 def holds_data(mount: Mount) -> bool:

@@ -49,9 +49,10 @@ def unbound_data(consumer: Consumer, bound: Collection[str], remote: Collection[
     for name in consumer.written:
         if name not in remote and not is_pin(name) and (consumer.obstacle or name not in bound):
             yield f"volume {name} of service {consumer.name} ({consumer.obstacle or 'used on several hosts'})"
-    for what in consumer.other_data:
-        if pin_of(consumer.name) not in bound or what.startswith("anonymous"):
-            yield f"{what} of service {consumer.name}"
+    for path in consumer.anonymous:
+        yield f"anonymous volume {path} of service {consumer.name}"
+    if pin_of(consumer.name) not in bound:
+        yield from (f"{what} of service {consumer.name}" for what in consumer.other_data)
 
 
 def _count_by_host(volumes: Collection[str], bindings: Mapping[str, Binding]) -> Counter[str]:

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 
 from metalswarm.compose.services.volumes import Consumer, is_disposable
 from metalswarm.context import Context
+from metalswarm.deployment.image_volumes import names_in_swarm
 from metalswarm.errors import ClusterError, HostError
 from metalswarm.host.connection import connect_quietly
 from metalswarm.swarm.redundancy.observe import minimum_of
@@ -60,6 +61,7 @@ def survey(ctx: Context, cluster: str, seen: Seen, last: Known, *, ask_hosts: bo
         homes=_homes(ctx, cluster, seen, last, ask_hosts=ask_hosts),
         replaced=_replaced(ctx, seen, last),
         replicas=_hosts_of_replicas(ctx, cluster, seen, last),
+        image_volumes=names_in_swarm(seen.entries.values()),
     )
 
 
@@ -103,9 +105,10 @@ def _hosts_of_unbound_data(seen: Seen, facts: _HostFacts, bindable: Collection[s
     for listed in seen.consumers:
         service = managed.get(listed.name, listed)
         data = set(service.other_data)
-        data.update(f"anonymous volume {path}" for path in facts.anonymous.get(service.name, ()))
         data.update(f"volume {name} on {facts.devices[name]}" for name in service.written if name in facts.devices)
-        for description in unbound_data(replace(service, other_data=tuple(sorted(data))), bindable, facts.remote):
+        paths = {*service.anonymous, *facts.anonymous.get(service.name, ())}
+        service = replace(service, other_data=tuple(sorted(data)), anonymous=tuple(sorted(paths)))
+        for description in unbound_data(service, bindable, facts.remote):
             hosts[description] = tuple(sorted(seen.used_on([service.name])))
     return hosts
 

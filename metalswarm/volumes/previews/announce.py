@@ -184,6 +184,8 @@ def describe_binding(outputs: Mapping[str, Any], plans: Plans) -> Iterator[Line]
             "a name, keeps its files, and is then bound and moved like other volumes",
             may=named(["*"], Verb.UPDATE_SERVICE, Verb.OUTAGE, Verb.MOVE_VOLUME),
         )
+        if any("healthcheck" in service for plan in plans.values() for service in plan.get("services", {}).values()):
+            yield Line("if such a service has a `healthcheck`, it may restart again for a longer `start_period`")
 
 
 def describe_limits(fleet: Fleet) -> Iterator[Line]:

@@ -95,7 +95,7 @@ def _declared_in(stacks: Mapping[str, Mapping[str, Any]]) -> Declared:
         stacks=stacks,
         services=[service for stack in stacks.items() for service in consumers_in(*stack)],
         custom={name for stack in stacks.items() for name in custom_volumes(*stack)},
-        idle={name for name, service in services_of(stacks).items() if int(service.deploy.get("replicas", 1)) == 0},
+        idle={name for name, service in services_of(stacks).items() if not service.replicas},
         related=find_related(stacks),
         minimums={name: count for stack in stacks.items() for name, count in minimums_in(*stack).items()},
     )

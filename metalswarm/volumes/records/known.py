@@ -35,6 +35,7 @@ class Known:
     :ivar rivals: by volume, the hosts with different copies, until an update has found the current one.
     :ivar replaced: by host, the volumes whose copy there was replaced by a backup, until the host answers without it.
     :ivar replicas: by volume of a service with a minimum, the hosts on which that service has run.
+    :ivar image_volumes: the volumes that the services have from their images.
     """
 
     members: str = ""
@@ -50,6 +51,7 @@ class Known:
     rivals: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     replaced: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     replicas: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    image_volumes: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
 
 
 def digest_members(fleet: Fleet, cluster: str) -> str:

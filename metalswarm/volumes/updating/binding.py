@@ -75,8 +75,7 @@ def pin_running(record: Record, seen: Seen) -> None:
     unpinned = {
         one.name
         for one in seen.consumers
-        if not one.obstacle and pin_of(one.name) not in (*one.written, *seen.bindings)
-        if not all(what.startswith("anonymous") for what in one.other_data)
+        if one.other_data and not one.obstacle and pin_of(one.name) not in (*one.written, *seen.bindings)
     }
     for service in read_declared(record.ctx, record.cluster).services if unpinned else ():
         if service.name in unpinned and pin_of(service.name) in service.written:

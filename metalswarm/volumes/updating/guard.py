@@ -84,14 +84,15 @@ def refuse_redefined(record: Record, now: Review) -> None:
 
 
 def renamed(record: Record, now: Review, moved: Mapping[str, str]) -> list[Doubt]:
-    """Return the doubts about services that would start empty under a new name.
+    """Return the doubts about services that would start without their data.
 
     :param moved: the new cluster of each Docker stack that this update moves to another one.
     """
-    if not now.seen.bindings:  # spares the reading of the Compose files
+    ctx, seen = record.ctx, now.seen
+    if not (seen.bindings or any(one.other_data for one in seen.consumers)):  # spares the reading of the Compose files
         return []
-    wanted = services_of(read_declared(record.ctx, record.cluster, now.seen).stacks)
-    return [*dict.fromkeys(Renames(now.seen, now.census, wanted, moved, record.ctx.fleet.limits.abandon).doubts())]
+    wanted, hosts = services_of(read_declared(ctx, record.cluster, seen).stacks), list_hosts(ctx, record.cluster, seen)
+    return [*dict.fromkeys(Renames(seen, now.census, hosts, wanted, moved, ctx.fleet.limits.abandon).doubts())]
 
 
 def _losing_their_trace(record: Record, now: Review) -> Iterator[Doubt]:

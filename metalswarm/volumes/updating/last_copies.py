@@ -1,4 +1,4 @@
-"""The volumes of replicated services, which are not bound. One of their last copies is erased only with consent."""
+"""The data of replicated services, which is not bound. One of its last copies is erased only with consent."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from metalswarm.compose.normal_form import has_docker
 from metalswarm.compose.services.min_replicas import MIN_REPLICAS
-from metalswarm.compose.services.volumes import Consumer
+from metalswarm.compose.services.volumes import Consumer, is_pin, pin_of
 from metalswarm.compose.stacks import read_sources
 from metalswarm.compose.syntax.constraints import facts_of
 from metalswarm.context import Context
@@ -27,7 +27,7 @@ from metalswarm.volumes.stock.census_spec import DATA, Stock
 class _Shortage:
     """A volume that is not known to have enough healthy replicas on other hosts.
 
-    :ivar is_suspected: the host counts as having a copy if it does not answer, even without a record of one.
+    :ivar is_suspected: the host counts as having a copy if its census cannot tell, even without a record of one.
     :ivar is_last: no other host has a replica that is as good, so no advice gives this one up.
     """
 
@@ -44,7 +44,7 @@ def last_copies(ctx: Context, host: str, stock: Stock | None, answers: Mapping[s
     :param stock: None if the host does not answer.
     :param answers: by cluster; None if no manager answers.
     """
-    if stock and not stock.copies:
+    if stock and not (stock.copies or stock.in_swarm or _is_reinstalled(ctx.fleet, host)):
         return []
     doubts = []
     for cluster, seen in answers.items():
@@ -70,7 +70,7 @@ def _below_minimum(ctx: Context, cluster: str, host: str, seen: Seen) -> Iterato
         is_suspected = _may_have_run(ctx.fleet, host, seen, service.name) or _fitted(ctx.fleet, cluster, host, service)
         is_last = count.is_last(host)
         cure = f"undo the edit that reinstalls {host}, which has the last replica of {service.name}"
-        for volume in service.written:
+        for volume in _data_of(service):
             yield _Shortage(volume, why, cure if is_last else count.cure, is_suspected, is_last)
 
 
@@ -82,8 +82,9 @@ def _not_deployed(ctx: Context, cluster: str, host: str, seen: Seen) -> Iterator
     for service in _declared(ctx, cluster):
         why = f"the swarm has no replica of {service.name} that uses the volume"
         cure = f"undo the edit that reinstalls {host}, and run `pulumi up --refresh`, which deploys {service.name}"
-        for volume in service.written:
-            if service.name not in seen.writers_of(volume):
+        live = next((_data_of(one) for one in seen.consumers if one.name == service.name), ())
+        for volume in _data_of(service):
+            if volume not in live:
                 yield _Shortage(volume, why, cure, _fitted(ctx.fleet, cluster, host, service))
 
 
@@ -92,11 +93,18 @@ def _uncounted(ctx: Context, cluster: str, host: str, stock: Stock | None, recor
     fleet, services = ctx.fleet, []
     if _may_belong(fleet, cluster, host) and (stock or _is_reinstalled(fleet, host)):
         services = _declared_without_manager(ctx, cluster, host)
-    suspected = {volume for service in services if _fitted(fleet, cluster, host, service) for volume in service.written}
-    volumes = recorded.union(*(service.written for service in services))
+    suspected = {
+        volume for service in services if _fitted(fleet, cluster, host, service) for volume in _data_of(service)
+    }
+    volumes = recorded.union(*map(_data_of, services))
     why = f"no manager of {fleet.clusters[cluster].name} answers, so the other replicas cannot be counted"
     cure = f"undo the edit that installs {host}, and run `pulumi up --refresh`, which starts the hosts from their disks"
     return [_Shortage(volume, why, cure, volume in suspected) for volume in sorted(volumes)]
+
+
+def _data_of(service: Consumer) -> tuple[str, ...]:
+    """Return its volumes, and the name of a pin in place of its directories."""
+    return (*service.written, pin_of(service.name)) if service.other_data else service.written
 
 
 def _declared(ctx: Context, cluster: str) -> list[Consumer]:
@@ -124,13 +132,14 @@ def _doubt(fleet: Fleet, host: str, stock: Stock | None, shortage: _Shortage, re
     volume = shortage.volume
     filled = (copy for copy in stock.copies if copy.kind is DATA and copy.filled) if stock else ()
     copies = tuple(copy for copy in filled if copy.volume == volume)
-    may_have_copy = bool(copies) if stock else shortage.is_suspected or volume in recorded
+    may_have_copy = bool(copies) if stock and not is_pin(volume) else shortage.is_suspected or volume in recorded
     if not may_have_copy or is_abandoned(fleet.limits.abandon, host, [volume]):
         return None
     has = "has" if copies else "may have"
     why = f"{has} one of its last copies on {host}, which an installation would erase: {shortage.why}"
     choices = () if shortage.is_last else (give_up([host], [volume]),)
-    return Doubt(why, shortage.cure, (host,), choices, copies, what=f"volume {volume}")
+    what = f"the bind-mounted data of {volume.rpartition('.')[0]}" if is_pin(volume) else f"volume {volume}"
+    return Doubt(why, shortage.cure, (host,), choices, copies, what=what)
 
 
 def _may_belong(fleet: Fleet, cluster: str, host: str) -> bool:

@@ -1,17 +1,18 @@
-"""Services that an update would start empty, because of a new name or a mount that has left its path. No I/O."""
+"""Services that an update would start empty, because of a new name, a new pin or a moved mount. No I/O."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
 from metalswarm.compose.services.image_volumes import FROM_IMAGE, StackService
-from metalswarm.compose.services.volumes import ONE_HOST, PINNED, Mount, absolute, pin_of
+from metalswarm.compose.services.volumes import PINNED, Consumer, Mount, absolute, pin_of
 from metalswarm.deployment.images import image_of
 from metalswarm.docker.image import full_name
 from metalswarm.volumes.decisions.doubts import Choice, Doubt, entries, is_abandoned
 from metalswarm.volumes.decisions.mounts import directory_of, holds_data
 from metalswarm.volumes.records.observe import Seen
+from metalswarm.volumes.spec import Host
 from metalswarm.volumes.stock.census_spec import DATA, Census
 
 __all__ = ["Renames"]
@@ -28,6 +29,7 @@ class Renames:
 
     seen: Seen
     census: Census
+    hosts: Collection[Host]
     wanted: Mapping[str, StackService]
     moved: Mapping[str, str]
     abandon: Collection[str]
@@ -42,8 +44,7 @@ class Renames:
                     yield from self._about_path(old.name, mount, mount.source)
                 elif pin_of(old.name) in old.written and directory_of(mount):
                     yield from self._about_path(old.name, mount, pin_of(old.name))
-            if old.name not in self.wanted and pin_of(old.name) in old.written and self._is_at_stake(pin_of(old.name)):
-                yield from self._about_pin(old.name)
+            yield from self._about_pin(old)
 
     def _is_at_stake(self, volume: str) -> bool:
         """Return True for a bound volume that has data or may have, and that the settings do not give up."""
@@ -75,10 +76,12 @@ class Renames:
                 yield self._doubt(
                     volume, f"would no longer be used, and service {service.name} would start empty", cure
                 )
+            else:
+                yield from self._about_new_image(old, service, mount, volume)
 
     def _starts_empty(self, service: StackService, old: str, dropped: Mount) -> bool:
         # The image of a new service is asked only later, when the old service may be gone.
-        if FROM_IMAGE in dropped.labels and absolute(dropped.target) in service.unnamed([dropped.target]):
+        if FROM_IMAGE in dropped.labels and service.leaves_open(dropped.target):
             return True
         had = {mount.source for mount in self.seen.mounts_of(old)}
         new = (mount for mount in service.mounts.values() if holds_data(mount) and mount.source not in had)
@@ -103,28 +106,67 @@ class Renames:
                     f"in service {service.key} of stack {service.stack}"
                 )
                 yield self._doubt(volume, why, cure)
+            else:
+                yield from self._about_new_image(old, service, mount, volume)
+
+    def _about_new_image(self, old: str, service: StackService, mount: Mount, volume: str) -> Iterator[Doubt]:
+        """Yield a doubt about an open path. The old service may be removed before its successor's image is asked."""
+        if service.name != old and service.leaves_open(mount.target):
+            why = f"has the files of {mount.target}, where the image of the new service {service.name} may start empty"
+            cure = (
+                f"mount {mount.source} at {mount.target} in service {service.key} of stack {service.stack}, "
+                "and change that mount in a later update"
+            )
+            yield self._doubt(volume, why, cure)
 
     def _exists(self, volume: str) -> bool:
         return volume in self.seen.bindings or any(copy.filled for copy in self.census.copies(volume, DATA))
 
-    def _about_pin(self, old: str) -> Iterator[Doubt]:
-        pin, directories = pin_of(old), {*map(directory_of, filter(holds_data, self.seen.mounts_of(old)))} - {""}
-        for service in self._successors(old):
-            constraints = (service.deploy.get("placement") or {}).get("constraints") or ()
-            is_free = not any(map(ONE_HOST.match, constraints)) and pin_of(service.name) not in self.seen.bindings
-            same = directories.intersection(map(directory_of, service.mounts.values()))
-            if same and is_free and service.labels.get(PINNED) == "true":
-                why = f"has {', '.join(sorted(same))}, and service {service.name} may start on another host"
+    def _about_pin(self, old: Consumer) -> Iterator[Doubt]:
+        """Yield a doubt if a new pin may get another host than the directories that a service already has."""
+        pin, directories = pin_of(old.name), _directories(self.seen.mounts_of(old.name))
+        is_bound = pin in old.written and pin in self.seen.bindings
+        if not directories or (is_bound and not self._is_at_stake(pin)):
+            return
+        for service in self._successors(old.name):
+            same = directories & _directories(service.mounts.values())
+            if same and self._may_go_anywhere(service, old):
+                paths = ", ".join(sorted(same))
+                hosts = {self.seen.bindings[pin].host} if is_bound else self.seen.used_on([old.name])
+                host = min(hosts) if len(hosts) == 1 else "HOST"
                 cure = (
-                    f"to keep the data, add the constraint `node.hostname == {self.seen.bindings[pin].host}` "
+                    f"to keep the data, add the constraint `node.hostname == {host}` "
                     f"to service {service.key} of stack {service.stack}"
                 )
-                yield self._doubt(pin, why, cure)
+                if is_bound:
+                    yield self._doubt(pin, f"has {paths}, and service {service.name} may start on another host", cure)
+                    continue
+                why = f"would be pinned to any host, also one that lacks its files in {paths}"
+                cure += (
+                    f', with the host of these files. If all hosts share them, add `{PINNED}: "false"` to its '
+                    "`deploy.labels` instead"
+                )
+                yield Doubt(why, cure, (), (), what=f"service {service.name}")
+
+    def _may_go_anywhere(self, service: StackService, old: Consumer) -> bool:
+        """Return True if a service gets a new pin, and nothing decides its host."""
+        new, pin = service.consumer, pin_of(service.name)
+        if new.obstacle or pin not in new.written or pin in self.seen.bindings:
+            return False
+        # The pin of a running service is bound as soon as its host answers.
+        if pin in old.written and self.seen.running_on(old.name):
+            return False
+        has_bound_volume = not self.seen.bindings.keys().isdisjoint({*old.volumes} & {*new.volumes})
+        return not has_bound_volume and sum(host.fits([new]) for host in self.hosts) > 1
 
     def _doubt(self, volume: str, why: str, cure: str) -> Doubt:
         host = self.seen.bindings[volume].host
         choice = Choice("start empty, and leave the old data on its host", entries([host], [volume]))
         return Doubt(why, cure, (host,), (choice,), what=f"volume {volume} on {host}")
+
+
+def _directories(mounts: Iterable[Mount]) -> set[str]:
+    return {directory_of(mount) for mount in mounts if holds_data(mount)} - {""}
 
 
 def _repository(image: str) -> str:

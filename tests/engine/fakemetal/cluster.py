@@ -48,6 +48,7 @@ __all__ = [
     "ensure_removed",
     "observe_contents",
     "observe_services",
+    "read_plans",
     "remove_engine",
     "remove_manager_node",
     "remove_member",
@@ -293,8 +294,13 @@ def _is_up(world: dict[str, Any], node: str) -> bool:
     return host["power"] == "on" and bool(host["disk"]) and host["disk"]["node"] == node
 
 
-def check_stacks(ctx: Any, clusters: object, root: Path) -> None:
+def check_stacks(ctx: Any, clusters: object, root: Path) -> dict[str, Any]:
     """Machines of tests have the docker command or need none."""
+    return {}
+
+
+def read_plans(ctx: Any, cluster: str, root: Path) -> dict[str, Any]:
+    return {}
 
 
 def deploy_stacks(ctx: Any, name: str, digests: dict[str, str], *, root: Path, **steps: object) -> dict[str, str]:

@@ -50,6 +50,7 @@ for module, names in {
         "check_stacks",
         "deploy_stacks",
         "observe_services",
+        "read_plans",
         "remove_stacks",
     ),
     metalswarm.stackengine.node: ("ensure_manager_node", "remove_manager_node"),

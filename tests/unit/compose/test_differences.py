@@ -12,7 +12,7 @@ from metalswarm.compose import reading
 from metalswarm.compose.meaning import ReadAs
 from metalswarm.compose.prepare import Prepared
 from tests.engine.project import CHECKOUT
-from tests.unit.compose.projects import SEED, Files, db, prepare, refusals, services
+from tests.unit.compose.projects import SECRET, SEED, Files, db, prepare, refusals, services
 from tests.unit.compose.test_prepare import with_docker
 from tests.unit.compose.test_project import ALTERNATIVE, DOTENV, NESTED, QUOTES
 from tests.unit.compose.test_translation import DROPPED, KEYS, LOOPBACK, ONE_SHOT, RELATIVE
@@ -114,10 +114,25 @@ def test_a_password_in_dotenv_replaces_changeme(tmp_path: Path) -> None:
 
 
 @pytest.mark.usefixtures("without_compose")
-def test_a_clone_without_dotenv_does_not_get_changeme_unasked(tmp_path: Path) -> None:
-    (problem,) = refusals(tmp_path, CHANGEME)
+@pytest.mark.parametrize("settings", [{}, {"compose": False}])
+def test_a_clone_without_dotenv_does_not_get_changeme_unasked(tmp_path: Path, settings: dict[str, bool]) -> None:
+    (problem,) = refusals(tmp_path, CHANGEME, **settings)
     assert "there is no shop/.env, so PASSWORD would get the default" in problem
-    assert services(prepare(tmp_path, {".env": ""}))["db"]["environment"] == {"PASSWORD": "changeme"}
+    assert ("a value in that file" in problem) == (not settings)
+    assert (
+        services(prepare(tmp_path, {}, secrets={"PASSWORD": "db"}, **settings))["db"]["environment"]["PASSWORD"]
+        == SECRET
+    )
+    assert services(prepare(tmp_path, {".env": ""}, **settings))["db"]["environment"] == {"PASSWORD": "changeme"}
+
+
+@with_compose
+@pytest.mark.parametrize("settings", [{}, {"compose": False}, {"compose": True}])
+def test_a_clone_without_dotenv_does_not_run_without_its_password(tmp_path: Path, settings: dict[str, bool]) -> None:
+    (harm,) = prepare(tmp_path, db("environment: [REDIS_PASSWORD, TZ]"), **settings).harms
+    assert "environment.REDIS_PASSWORD: has no value, and there is no shop/.env" in harm
+    assert not prepare(tmp_path, {}, secrets={"REDIS_PASSWORD": "db"}, **settings).harms
+    assert not prepare(tmp_path, {".env": ""}, **settings).harms
 
 
 @pytest.mark.usefixtures("without_compose")
@@ -220,9 +235,14 @@ def test_a_section_that_compose_accepts_and_swarm_lacks_is_refused(tmp_path: Pat
         (db("network_mode: none"), "has services.db.network_mode, which would have no effect"),
         (db("tmpfs: [/keys]"), "has services.db.tmpfs, which would have no effect"),
         (db("security_opt: [no-new-privileges]"), "has services.db.security_opt, which would have no effect"),
+        (db("privileged: true"), "has services.db.privileged, which would have no effect"),
+        (db("devices: [/dev/dri]"), "has services.db.devices, which would have no effect"),
+        (db("pid: host"), "has services.db.pid, which would have no effect"),
+        (db("network_mode: host"), "has services.db.network_mode, which would have no effect"),
+        (db("restart: 'no', command: [seed]"), "but is not a job, which would start it again and again"),
     ],
 )
-def test_compose_false_hides_no_leak(tmp_path: Path, files: Files, told: str) -> None:
+def test_compose_false_hides_no_harm(tmp_path: Path, files: Files, told: str) -> None:
     (problem,) = refusals(tmp_path, files, compose=False)
     assert told in problem
 
@@ -231,6 +251,7 @@ def test_compose_false_hides_no_leak(tmp_path: Path, files: Files, told: str) ->
 def test_compose_false_keeps_the_reading_of_docker_stack(tmp_path: Path) -> None:
     assert services(prepare(tmp_path, QUOTES, compose=False))["db"]["environment"] == {"A": "'made up'"}
     assert services(prepare(tmp_path, REDIS % "0.0.0.0:6379:6379", compose=False))["redis"]["ports"]
+    assert prepare(tmp_path, db("privileged: false, ipc: private, network_mode: bridge"), compose=False).normal
     assert "accepts pids_limit, platform" in refusals(tmp_path, KEYS, compose=False)[0]
     assert "a stack without `compose: false`" in refusals(tmp_path, db(""), compose=False, one_host=True)[0]
 

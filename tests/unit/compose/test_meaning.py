@@ -86,9 +86,10 @@ def test_constraints_that_separate_a_group_are_reported(tmp_path: Path) -> None:
 
 def test_a_file_for_swarm_is_told_the_label_and_a_wrong_one_is_refused(tmp_path: Path) -> None:
     text = pair("volumes: ['dat:/a']", "volumes: ['dat:/a:ro'], deploy: {replicas: 2, labels: {%s}}")
-    (note,) = prepare(tmp_path, text % "", compose=False).notes
-    followed = prepare(tmp_path, text % note.split("`")[1], compose=False)
-    assert (groups(followed), followed.notes) == (["db web"], ())
+    (harm,) = prepare(tmp_path, text % "", compose=False).harms
+    assert "gives the replicas on other hosts an empty volume" in harm
+    followed = prepare(tmp_path, text % harm.split("`")[1], compose=False)
+    assert (groups(followed), followed.harms) == (["db web"], ())
     assert refusals(tmp_path, text % f"{STAYS_WITH}: dat")[0].endswith("is no bound volume; allowed: shop_dat")
 
 

@@ -67,13 +67,6 @@ def test_a_minimum_with_a_health_check_is_accepted(tmp_path):
     assert not prepare(tmp_path, replica("healthcheck: {test: caught-up}")).harms
 
 
-def test_data_in_a_bind_mount_gets_a_warning(tmp_path):
-    (note,) = (
-        note for note in prepare(tmp_path, replica("volumes: ['/srv/db:/data']")).notes if "min-replicas" in note
-    )
-    assert "erasing the last copy of its bind mount /srv/db" in note
-
-
 def test_a_service_that_writes_no_data_may_start_first(tmp_path):
     text = replica("volumes: ['data:/data:ro', '/srv/db:/etc/db:ro']", "update_config: {order: start-first}")
     assert not [note for note in prepare(tmp_path, text).notes if "min-replicas" in note]

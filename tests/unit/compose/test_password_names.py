@@ -11,7 +11,7 @@ from tests.unit.compose.projects import db
 
 def is_refused(name: str) -> bool:
     document = read_document(db(f"environment: {{A: '${{{name}:-changeme}}'}}"))
-    return bool([*default_passwords([document], (), ".env")])
+    return bool([*default_passwords([document], (), ".env", None)])
 
 
 @pytest.mark.parametrize(

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import re
 
 import pytest
 
-from metalswarm.compose.previews.first_start import LOGIN_FILES, ignored_passwords
-from metalswarm.errors import SettingsError
+from metalswarm.compose.previews.first_start import LOGIN_FILES, databases_in, ignored_passwords
+from metalswarm.deployment.refusals import LastStacks
+from metalswarm.errors import PlanRefused, SettingsError
 from tests.unit.compose.projects import SEED, prepare
 from tests.unit.small_fleet import document, small_fleet
 
@@ -57,6 +59,25 @@ def test_a_new_password_is_refused_with_the_command_that_sets_it(plan, image, va
     said = refusal(*(plan(image=image, variable=variable, password=word) for word in "ab"))
     assert said.startswith(f"service shop_db would ignore its new password (environment.{variable}), because")
     assert f"in the running database with `{command}`" in said
+
+
+def test_a_database_with_an_image_of_your_own_is_known_by_the_path_of_its_data(plan):
+    assert refusal(*(plan(image="shop/db:1", mount="data:/var/lib/postgresql/data", password=word) for word in "ab"))
+    last, now = (plan(image="shop/db:1", password=word) for word in "ab")
+    assert not refusal(last, now), "a client has the same variable"
+    assert [*ignored_passwords("blue", last, now, (), {"shop_db": {"/var/lib/postgresql/data": "shop_db-data"}})]
+
+
+@pytest.mark.parametrize(("values", "edit"), [({}, {"password": "b"}), (FROM_FILE, {"word": "b"})])
+def test_a_last_update_without_the_docker_command_hides_no_new_password(plan, values, edit):
+    last, now = plan(**values), plan(**values | edit)
+    inputs = {"plan": json.dumps({"shop": {"digest": last["shop"]["digest"]}})}
+    stored = LastStacks("blue", inputs, {"databases": databases_in(last, {})})
+    with pytest.raises(PlanRefused, match="would ignore its new password"):
+        stored.refuse_passwords(now, ())
+    stored.refuse_passwords(now, [consent(last, now)])
+    stored.refuse_passwords(plan(**values, other="b"), ())
+    stored.refuse_passwords(plan(**values | edit, mount="fresh:/data"), ())
 
 
 def test_other_changes_need_no_consent(plan):

@@ -13,6 +13,8 @@ from metalswarm.cli.validate import app
 from metalswarm.compose import reading
 from metalswarm.compose.deployment import deployment_of, shown_document
 from metalswarm.compose.previews.changes import StacksUpdate
+from metalswarm.settings.load import load_stack_file
+from metalswarm.volumes.records.known import Known, write_known
 from tests.unit.compose.projects import SAFE_UPDATES, SECRET, SEED, db, prepare, refusals, services
 from tests.unit.settings.test_validate_compose_files import SETTINGS
 
@@ -178,6 +180,23 @@ def test_validate_prints_the_document_without_secrets(tmp_path: Path) -> None:
     shown = yaml.safe_load(done.stdout)["services"]["db"]
     assert shown["environment"] == {"A": "db://${WORD}@geheim", "B": "${PASSWORD}"}
     assert shown["deploy"] == {"resources": {"limits": {"memory": "1073741824"}}, **SAFE_UPDATES}
+
+
+def test_validate_shows_the_volumes_that_the_last_update_has_found_in_images(tmp_path: Path) -> None:
+    (tmp_path / "stacks").mkdir()
+    (tmp_path / ".metalswarm").mkdir()
+    for name, text in {
+        "Pulumi.yaml": "name: store",
+        "Pulumi.prod.yaml": SETTINGS,
+        "inventory.yaml": "hosts: {n1: {address: 10.9.1.1, bmc: none}}",
+        "stacks/shop.yml": db("environment: {A: $TAG, B: $PASSWORD}"),
+    }.items():
+        (tmp_path / name).write_text(text)
+    fleet = load_stack_file(tmp_path / "Pulumi.prod.yaml", root=tmp_path, owner="store/prod")
+    write_known(fleet, "blue", tmp_path, Known(image_volumes={"shop_db": {"/var/lib/postgresql/data": "shop_rows"}}))
+    done = CliRunner().invoke(app, [str(tmp_path / "Pulumi.prod.yaml"), "--show"])
+    assert [volume["name"] for volume in yaml.safe_load(done.stdout)["volumes"].values()] == ["shop_rows"]
+    assert "start-first" not in done.stdout
 
 
 @pytest.mark.parametrize(

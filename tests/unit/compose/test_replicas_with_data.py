@@ -55,3 +55,16 @@ def test_an_anonymous_volume_of_replicas_needs_the_label_of_a_cache(tmp_path):
     prepared = prepare(tmp_path, db("volumes: [/cache], deploy: {replicas: 2, labels: [metalswarm.disposable=/cache]}"))
     assert prepared.normal["shop"]["services"]["db"]["volumes"] == [{"type": "volume", "target": "/cache"}]
     assert not prepared.harms
+
+
+@pytest.mark.parametrize(("label", "follows"), [("shop_media", "shop_media"), ("''", "")])
+def test_spread_replicas_do_not_read_an_empty_volume_unasked(tmp_path, label, follows):
+    web = "  web: {image: a, volumes: ['media:/media:ro'], deploy: {replicas: 2, %s}}\nvolumes: {media: }"
+    text = db("volumes: ['media:/media']") + web
+    (harm,) = prepare(tmp_path, text % SPREAD).harms
+    assert (
+        "an empty volume, because shop_media is bound to one host; allowed: `metalswarm.stays-with: shop_media`" in harm
+    )
+    prepared = prepare(tmp_path, text % f"{SPREAD}, labels: {{metalswarm.stays-with: {label}}}")
+    assert not prepared.harms
+    assert [*consumers_in("shop", prepared.normal["shop"])][1].follows == follows

@@ -84,8 +84,8 @@ def test_keys_that_only_compose_has_are_translated_or_named(tmp_path: Path) -> N
         ("entrypoint: [], command: [run, it]", {"entrypoint": ["run", "it"], "command": None}),
         ("restart: 'on-failure:3'", {"restart": "on-failure:3"}),
         (
-            "deploy: {restart_policy: {condition: none}}",
-            {"deploy": {"mode": "replicated-job", "restart_policy": {"condition": "none"}}},
+            "command: [seed], deploy: {restart_policy: {condition: none}}",
+            {"command": ["seed"], "deploy": {"mode": "replicated-job", "restart_policy": {"condition": "none"}}},
         ),
         ("restart: 'no', expose: [1]", {"deploy": SAFE_UPDATES}),
         ("extra_hosts: ['six:::1', 'four:192.0.2.1']", {"extra_hosts": ["four:192.0.2.1", "six:::1"]}),
@@ -116,8 +116,29 @@ def test_a_one_shot_service_is_a_job(tmp_path: Path) -> None:
     assert services(found)["migrate"]["deploy"] == {"mode": "replicated-job", "restart_policy": {"condition": "none"}}
     assert services(found)["web"]["deploy"] == SAFE_UPDATES
     assert not [note for note in found.notes if "migrate" in note or "depends_on" in note]
-    (guess,) = prepare(tmp_path, db("restart: 'no'"), compose=True).notes
+    (guess,) = prepare(tmp_path, db("restart: 'no', command: psql -f seed.sql"), compose=True).notes
     assert guess.startswith("shop: db is a job that runs once per deployment")
+
+
+@pytest.mark.parametrize(
+    "keys",
+    [
+        "image: 'postgres:17'",
+        "image: 'registry.example.net:5000/library/mariadb:11', command: --skip-name-resolve",
+        "image: 'shop/cache:1', command: redis-server --appendonly yes",
+    ],
+)
+def test_a_database_that_must_not_restart_is_no_job(tmp_path: Path, keys: str) -> None:
+    found = prepare(tmp_path, f"services: {{db: {{{keys}, restart: 'no'}}}}")
+    assert services(found)["db"]["deploy"] == SAFE_UPDATES
+
+
+def test_a_file_must_say_whether_the_command_of_an_unknown_image_ends(tmp_path: Path) -> None:
+    text = "services: {app: {image: 'shop/postgres-backup:1', restart: 'no', deploy: {%s}}}"
+    (refusal,) = refusals(tmp_path, text % "")
+    assert "deploy.mode: is missing, and `restart` does not tell" in refusal
+    for mode in ("replicated", "replicated-job"):
+        assert services(prepare(tmp_path, text % f"mode: {mode}"))["app"]["deploy"]["mode"] == mode
 
 
 def test_a_job_is_retried_while_the_services_that_it_needs_start(tmp_path: Path) -> None:

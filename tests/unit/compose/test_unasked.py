@@ -13,6 +13,7 @@ import pytest
 
 from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.compose.previews.unasked import lost_dotenvs, unasked_changes
+from metalswarm.errors import SettingsError
 from metalswarm.providers.docker_stacks import DockerStacksProvider
 from tests.unit.compose.projects import SEED, db, prepare
 from tests.unit.compose.test_meaning import CASES
@@ -97,7 +98,9 @@ def test_the_default_target_of_a_secret_is_no_new_password(tmp_path: Path, setti
 
 
 def test_a_service_that_would_become_a_job_is_refused_with_the_edit_that_keeps_it(tmp_path: Path) -> None:
-    (refusal,) = refused(*plans(tmp_path, "no restart"))
+    with pytest.raises(SettingsError, match=r"deploy.mode: is missing.*replicated for a server"):
+        plans(tmp_path, "no restart")
+    (refusal,) = refused(*plans(tmp_path, "no restart", ("image", "command: work, image")))
     assert "shop_worker would become a job; if it should keep running, first give it `deploy.mode: replic" in refusal
     last, now = plans(tmp_path, "no restart", ("deploy: {", "deploy: {mode: replicated, "))
     assert not refused(last, now)

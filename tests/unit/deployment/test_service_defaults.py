@@ -10,8 +10,8 @@ import pytest
 
 from metalswarm.compose.deployment import deployment_of
 from metalswarm.compose.prepare import Prepared
-from metalswarm.compose.previews.changes import StacksUpdate
-from metalswarm.deployment.start_interval import with_supported_start_intervals
+from metalswarm.compose.previews.changes import ALL_DEFAULTS, StacksUpdate
+from metalswarm.deployment.documents import Documents
 from tests.unit.compose.projects import SEED, prepare, services
 from tests.unit.compose.test_uploads import CLUSTER, application
 
@@ -44,8 +44,8 @@ def prepared(tmp_path_factory: pytest.TempPathFactory) -> Prepared:
 def deployed(prepared: Prepared, running=(), engines=("28.2.2",), restarts=()) -> dict[str, tuple[Any, ...]]:
     """Return grace period, start interval, monitor and delay of each service."""
     nodes = [{"Description": {"Engine": {"EngineVersion": version}}} for version in engines]
-    stack = deployment_of(prepared.sources[-1], prepared.normal["shop"], SEED)
-    (stack,) = with_supported_start_intervals([stack], prepared.default_start_intervals, running, nodes, restarts)
+    stack = deployment_of(prepared.sources[-1], prepared.written["shop"], SEED)
+    stack = Documents(prepared.sources, [stack], running, nodes, restarts, SEED).complete("shop", {})
     return {name: durations(own) for name, own in stack.document["services"].items()}
 
 
@@ -96,6 +96,40 @@ def test_the_preview_names_the_restart_of_a_service_that_was_deployed_without_th
         "tasks of service shop_site are replaced, 1 at a time (stop_grace_period)"
         in StacksUpdate(last, now).additions()
     )
+
+
+def test_the_preview_promises_no_restart_for_defaults_that_release_06_has_not_recorded(prepared) -> None:
+    now = prepared.plan(SEED)
+    last = copy.deepcopy(now)
+    last["shop"]["digest"] = "of release 0.6"
+    del last["shop"][ALL_DEFAULTS]
+    for name in ("shop_site", "shop_unchecked"):
+        del last["shop"]["services"][name]["stop_grace_period"]
+    last["shop"]["services"]["shop_unchecked"]["image"] = "app:1"
+    unsure, sure = (line for line in StacksUpdate(last, now).additions() if "are replaced" in line)
+    assert unsure.endswith("(stop_grace_period); its tasks stay if they already have these defaults")
+    assert (bool(unsure.will), bool(unsure.may)) == (False, True)
+    assert sure.will
+    assert "defaults" not in sure
+
+
+@pytest.mark.parametrize(("written", "period"), [("", "30m0s"), (", start_period: 5m", "5m0s")])
+def test_the_volume_of_an_image_gives_the_defaults_of_a_volume_in_the_file(tmp_path: Path, written, period) -> None:
+    text = f"""
+services:
+  bare: {{image: db, healthcheck: &check {{test: ok{written}}}}}
+  mounting: {{image: db, healthcheck: *check, volumes: ["data:/data"]}}
+volumes: {{data: }}
+"""
+    prepared = prepare(tmp_path, text)
+    stack = deployment_of(prepared.sources[-1], prepared.written["shop"], SEED)
+    nodes = [{"Description": {"Engine": {"EngineVersion": "29.8.1"}}}]
+    documents = Documents(prepared.sources, [stack], (), nodes, (), SEED)
+    bare, mounting = (
+        documents.complete("shop", {"shop_bare": {"/data": "shop_bare-data"}}).document["services"].values()
+    )
+    assert bare["healthcheck"] == mounting["healthcheck"] == {"test": ["CMD-SHELL", "ok"], "start_period": period}
+    assert bare["deploy"]["update_config"] == mounting["deploy"]["update_config"] == {"delay": "2s", "monitor": "10s"}
 
 
 def test_a_migration_that_must_not_restart_has_one_attempt(tmp_path: Path) -> None:

@@ -310,7 +310,7 @@ def test_registered_services_are_known_until_the_settings_change(fleet, begin) -
 
 def test_registered_services_without_a_stack_are_removed(fleet, monkeypatch) -> None:
     removed = []
-    monkeypatch.setattr("metalswarm.deployment.deploy.check_stacks", lambda *given: None)
+    monkeypatch.setattr("metalswarm.deployment.deploy.check_stacks", lambda *given: {})
     monkeypatch.setattr("metalswarm.deployment.deploy.remove_stacks", lambda ctx, cluster: removed.append(cluster))
     monkeypatch.setattr("metalswarm.swarm.contents.observe_contents", lambda ctx: {})
     old = released(fleet)

@@ -83,6 +83,12 @@ def test_only_a_state_of_an_earlier_release_with_volumes_needs_an_update_that_bi
     assert [*describe_binding({"unsettled": ["data"]}, {})] == ["volume data is bound to its current copy again"]
 
 
+def test_an_upgrade_names_the_second_restart_only_where_a_service_has_a_health_check():
+    for service, lines in (({}, 1), ({"healthcheck": "digest"}, 2)):
+        upgraded = {"shop": {"services": {"shop_db": service}}}
+        assert len([*describe_binding({"deployed": {"shop_db": "digest"}}, upgraded)]) == lines
+
+
 def test_consent_that_is_left_in_the_settings_gets_a_reminder(tmp_path):
     assert not [*describe_limits(small_fleet(tmp_path))]
     (line,) = describe_limits(small_fleet(tmp_path, {**document(), "limits": {"abandon": ["n2/shop_data"]}}))

@@ -1,0 +1,71 @@
+"""The images of common databases."""
+
+from __future__ import annotations
+
+import posixpath
+import re
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+from pathlib import PurePosixPath
+
+__all__ = ["DATABASES", "Database", "database_of", "runs_database"]
+
+
+@dataclass(frozen=True)
+class Database:
+    """A family of images.
+
+    :ivar images: pattern of their names.
+    :ivar directories: where they keep their data. An image that is built on one has them too.
+    :ivar variables: hold the passwords that they read only when they create their data.
+    :ivar command: changes a password in the running database.
+    """
+
+    images: str
+    directories: tuple[str, ...]
+    variables: tuple[str, ...]
+    command: str
+
+
+DATABASES = {
+    "postgres": Database(
+        "postgres|postgis|pgvector|timescale",
+        ("/var/lib/postgresql", "/bitnami/postgresql"),
+        ("POSTGRES_PASSWORD", "POSTGRESQL_PASSWORD"),
+        "ALTER ROLE",
+    ),
+    "mysql": Database(
+        "mysql|mariadb|percona",
+        ("/var/lib/mysql", "/bitnami/mysql", "/bitnami/mariadb"),
+        ("MYSQL_PASSWORD", "MYSQL_ROOT_PASSWORD", "MARIADB_PASSWORD", "MARIADB_ROOT_PASSWORD"),
+        "ALTER USER",
+    ),
+    "mongo": Database(
+        "mongo", ("/data/db", "/bitnami/mongodb"), ("MONGO_INITDB_ROOT_PASSWORD",), "db.changeUserPassword"
+    ),
+    "rabbitmq": Database("rabbitmq", ("/var/lib/rabbitmq",), ("RABBITMQ_DEFAULT_PASS",), "rabbitmqctl change_password"),
+}
+
+# Whole names, because `postgres-backup` is no server.
+_SERVER_IMAGES = (
+    *("postgres", "postgresql", "postgis", "pgvector", "timescaledb"),
+    *("mysql", "mariadb", "mongo", "mongodb", "rabbitmq", "redis", "valkey"),
+)
+_SERVERS = ("postgres", "mysqld", "mariadbd", "mongod", "rabbitmq-server", "redis-server", "valkey-server")
+
+
+def database_of(paths: Collection[str], image: str = "") -> str:
+    """Return the key in `DATABASES` for a service that writes these paths, or has this image; empty without one."""
+    by_path = (
+        key
+        for key, database in DATABASES.items()
+        if any(PurePosixPath(path).is_relative_to(directory) for path in paths for directory in database.directories)
+    )
+    return next(by_path, "") or next((key for key, one in DATABASES.items() if re.search(one.images, image)), "")
+
+
+def runs_database(image: str, command: Sequence[str]) -> bool:
+    """Return True if a container runs the server of a database. Such an image also has the clients, which jobs use."""
+    if command and not command[0].startswith("-"):
+        return posixpath.basename(command[0]) in _SERVERS
+    return re.split("[:@]", posixpath.basename(image))[0] in _SERVER_IMAGES
