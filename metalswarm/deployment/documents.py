@@ -8,14 +8,14 @@ from dataclasses import dataclass, field, replace
 
 from metalswarm.compose.deployment import Deployment
 from metalswarm.compose.services.image_volumes import Names, with_image_volumes
-from metalswarm.compose.services.safe_updates import start_interval, with_defaults
+from metalswarm.compose.services.safe_updates import with_defaults
 from metalswarm.compose.source import Source
 from metalswarm.deployment.objects import Entry, name_of
 from metalswarm.deployment.paused import with_versions
 
 __all__ = ["Documents"]
 
-# API 1.44 has `start_interval`, but the first versions of Docker 25 do not pass it on to a task.
+# API 1.44 has `start_interval`, but the first versions of Docker 25 do not pass it on to a task. 20.10 refuses it.
 _FIRST_ENGINE = 26
 
 
@@ -41,9 +41,9 @@ class Documents:
         stack = next(stack for stack in self.written if stack.name == name)
         document = with_defaults(source, with_image_volumes(name, stack.document, image_volumes))
         for key, service in document["services"].items():
-            is_default = start_interval(service) != start_interval(stack.document["services"][key])
-            if is_default and not self._takes_start_interval(f"{name}_{key}"):
-                del service["healthcheck"]["start_interval"]
+            check = dict(service.get("healthcheck") or {})
+            if check.pop("start_interval", None) and not self._takes_start_interval(f"{name}_{key}"):
+                document["services"][key] = {**service, "healthcheck": check}
         return with_versions(replace(stack, document=document), self.seed)
 
     def _takes_start_interval(self, service: str) -> bool:

@@ -12,7 +12,7 @@ from metalswarm.compose.syntax.objects import object_name, used_networks
 if TYPE_CHECKING:
     from metalswarm.compose.source import Source
 
-__all__ = ["is_meant_to_end", "needs_long_start", "start_interval", "with_defaults", "with_safe_updates"]
+__all__ = ["is_meant_to_end", "needs_long_start", "with_defaults", "with_safe_updates"]
 
 # A task that crashes in this time stops the update before it reaches the next task.
 _DELAY = "10s"
@@ -101,10 +101,6 @@ def _with_request_defaults(service: _Settings) -> _Settings:
     if check.get("start_period", "0s") != "0s" and (is_routed(service) or starts_first):
         service = {**service, "healthcheck": {"start_interval": _START_INTERVAL, **check}}
     return service
-
-
-def start_interval(service: _Settings) -> str | None:
-    return _health_check(service).get("start_interval")
 
 
 def _health_check(service: _Settings) -> _Settings:

@@ -75,7 +75,7 @@ def test_without_safe_updates_the_pace_stays_that_of_swarm(tmp_path: Path) -> No
 
 def test_one_old_engine_keeps_the_start_interval_away(prepared: Prepared) -> None:
     found = deployed(prepared, engines=("28.2.2", "20.10.24+dfsg1"))
-    assert (found["site"], found["own"][1]) == (WITHOUT_INTERVAL, "4s")
+    assert (found["site"], found["own"][1]) == (WITHOUT_INTERVAL, None)
 
 
 def test_after_an_upgrade_of_the_engines_a_service_gets_the_start_interval_with_its_next_tasks(prepared) -> None:
