@@ -8,7 +8,7 @@ import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
-from bench.failures.events import EVENTS, Event
+from bench.failures.events import EVENTS, Cluster, Event
 from bench.failures.observation import Observation
 from bench.failures.sites import TwoSites
 from bench.failures.table import updated_table
@@ -37,20 +37,23 @@ def main() -> int:
     if os.geteuid() != 0:
         parser.error("virtual servers need root")
     events = [event for name, event in EVENTS.items() if name in names or not names]
-    missed = [event for own_kernel in (False, True) for event in _measure_all(events, own_kernel=own_kernel)]
+    missed = [event for cluster in Cluster for event in _measure_all(events, cluster)]
     for event in missed:
         say(f"goal missed: {event.title}")
     return 1 if missed else 0
 
 
-def _measure_all(events: Sequence[Event], *, own_kernel: bool) -> list[Event]:
-    """Play the events for one kind of hosts on one cluster. Return the events that have missed their goals."""
-    events = [event for event in events if event.own_kernel == own_kernel]
+def _measure_all(events: Sequence[Event], cluster: Cluster) -> list[Event]:
+    """Play the events of one cluster. Return the events that have missed their goals."""
+    events = [event for event in events if event.cluster is cluster]
     if not events:
         return []
-    with _described_sites(own_kernel=own_kernel) as sites:
+    with _described_sites(own_kernel=cluster is Cluster.OWN_KERNEL) as sites:
         say("installing the cluster")
-        sites.install()
+        sites.install_cluster()
+        if not events[0].deploys:
+            sites.deploy().expect()
+            sites.add_accounts()
         return [event for event in events if not _measure(sites, event)]
 
 

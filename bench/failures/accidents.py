@@ -6,10 +6,10 @@ import time
 from collections.abc import Sequence
 
 from bench.failures.observation import Observation
-from bench.failures.roles import arrange, others, swarm_leader
+from bench.failures.roles import arrange, swarm_leader
 from bench.failures.sites import TwoSites
 from lab.bmc.client import PowerAct
-from tests.lab.replicated.site import HOSTS
+from tests.lab.replicated.site import HOSTS, others
 from tests.lab.stack import ApiRefusedError
 from tests.waiting import wait_for
 

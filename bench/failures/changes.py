@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from bench.failures.observation import Observation
-from bench.failures.roles import others
 from bench.failures.sites import BOUND, TwoSites
 from tests.lab.labs import host_identity
-from tests.lab.replicated.site import HOSTS
+from tests.lab.replicated.site import HOSTS, others
 from tests.lab.stack import LabStack
 
 

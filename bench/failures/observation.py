@@ -28,15 +28,19 @@ class Observation:
     _clients: dict[str, Writes] = field(default_factory=dict)
 
     @contextmanager
-    def clients(self) -> Iterator[None]:
-        """Send requests from before the block until the cluster is whole again. Then look for each write."""
+    def clients(self, *, serving: bool = True) -> Iterator[None]:
+        """Send requests from before the block until the cluster is whole again. Then look for each write.
+
+        :param serving: the sites exist before the block.
+        """
         sites = self.sites
         senders = {name: partial(sites.write, name) for name in DATABASES} | {_STATIC: sites.read_static_page}
         rate = 1 if sites.stack.lab.spec.own_kernel else 4  # more would leave such hosts no time to start tasks
         with ExitStack() as running:
             for name, send in senders.items():
                 self._clients[name] = running.enter_context(writing(send, sites.addresses, rate))
-            self.await_service(*senders)
+            if serving:
+                self.await_service(*senders)
             began = time.monotonic()
             yield
             sites.await_whole()

@@ -4,15 +4,11 @@ from __future__ import annotations
 
 from bench.failures.sites import TwoSites
 from tests.lab.floating import holders
-from tests.lab.replicated.site import HOSTS
+from tests.lab.replicated.site import HOSTS, others
 from tests.lab.stack import LabStack
 from tests.waiting import wait_for
 
 _ELECTIONS = 12
-
-
-def others(host: str) -> list[str]:
-    return [other for other in HOSTS if other != host]
 
 
 def arrange(sites: TwoSites, *, address: str, swarm: str = "", consul: str = "") -> None:

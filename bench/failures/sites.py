@@ -13,6 +13,7 @@ import yaml
 
 from lab.process import put_link
 from tests.acme import Page, trusting
+from tests.engine.project import Outcome
 from tests.lab.backups import sftp_server
 from tests.lab.fleets import reinstall, together
 from tests.lab.floating import add_floating
@@ -28,11 +29,7 @@ _ACCOUNT = (
     "INSERT INTO users (username) VALUES ('writer');"
     f"INSERT INTO api_keys (user_id, token, description) SELECT id, '{_TOKEN}', 'writer' FROM users"
 )
-_BOUND_DATABASE = {
-    "image": "plain-postgres:17",
-    "command": "flock --no-fork /var/lib/postgresql/data docker-entrypoint.sh postgres",
-    "deploy": {"endpoint_mode": "dnsrr"},
-}
+_BOUND_DATABASE = {"image": "plain-postgres:17", "deploy": {"endpoint_mode": "dnsrr"}}
 _STATIC_PAGE = "/robots.txt"
 _TIMEOUT_SECONDS, _INSTALL_SECONDS = 10, 3600
 
@@ -54,6 +51,7 @@ class TwoSites(ReplicatedDatabase):
             self.stacks[name] = template | {"files": f"{name}/compose.yaml", "secrets": {"DB_PASSWORD": "db"}}
             self.write_compose(name)
         self.add_example()
+        self.add_https()
         # The example's base image has taken the name `postgres` in the lab's mirror.
         spec = stack.lab.spec
         put_link(spec.directory / "mirror/images/library/plain-postgres", ensure_stand_in(spec, "postgres"))
@@ -99,13 +97,15 @@ class TwoSites(ReplicatedDatabase):
         web["deploy"] = {"replicas": 0 if stopped else 3, "labels": {"metalswarm.domain": f"{name}.test:8080"}}
         if name == REPLICATED:
             del document["services"]["db"], document["volumes"]
+            login = web["environment"]["DATABASE_URL"].replace("postgres:${DB_PASSWORD}", "app:${DB_APP_PASSWORD}")
+            web["environment"]["DATABASE_URL"] = login
             document["include"] = ["../postgres/compose.yaml"]
         else:
             document["services"]["db"] |= _BOUND_DATABASE
         (project / name / "compose.yaml").write_text(yaml.safe_dump(document))
 
-    def install(self) -> None:
-        """Create the cluster, and then the sites. In between, each host pulls the database's large base image.
+    def install_cluster(self) -> None:
+        """Create the cluster without the sites. Each host then pulls the database's large base image.
 
         Its copy over SSH would take very long between hosts with their own kernel.
         """
@@ -115,16 +115,17 @@ class TwoSites(ReplicatedDatabase):
         pull = "docker pull postgres:17-trixie"
         together(*(partial(ssh, stack.lab, host, pull, seconds=_INSTALL_SECONDS) for host in HOSTS))
         cluster["stacks"] = sites
-        stack.up(timeout=_INSTALL_SECONDS).expect()
-        self._add_accounts()
 
-    def _add_accounts(self) -> None:
+    def deploy(self) -> Outcome:
+        return self.stack.up(timeout=_INSTALL_SECONDS)
+
+    def add_accounts(self) -> None:
         """Give each site a user with an API key. A password would cost each write a bcrypt hash."""
         image = f"$(docker inspect --format '{{{{.Image}}}}' {self.container})"
         password = self.stack.project.environment["METALSWARM_SECRET_DB"]
-        for name in DATABASES:
-            client = f"docker run --rm --network container:{container_of(f'{name}_db')} -e PGPASSWORD={password}"
-            self.stack.ssh(self.home(), f"{client} {image} psql -h 127.0.0.1 -c {shlex.quote(_ACCOUNT)}")
+        client = f"docker run --rm --network container:{container_of(f'{BOUND}_db')} -e PGPASSWORD={password}"
+        self.stack.ssh(self.home(), f"{client} {image} psql -h 127.0.0.1 -c {shlex.quote(_ACCOUNT)}")
+        self.database(f"psql -c {shlex.quote(_ACCOUNT)}")
 
     def home(self) -> str:
         """Return the host of the bound database."""

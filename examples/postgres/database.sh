@@ -5,6 +5,10 @@ set -euo pipefail
 
 READY=/tmp/was-ready
 DATA=/var/lib/postgresql/data/patroni
+VERDICT=/run/database/verdict
+UNFINISHED=database.unfinished
+NEWLINE='
+'
 
 own_address() { hostname -i | cut -d ' ' -f 1; }
 
@@ -39,6 +43,7 @@ fail() {
 # PostgreSQL's own lock does not work between containers.
 start() {
     [ "$PGUSER" != replicator ] || fail "DB_USER cannot be replicator, which is the role of the replicas"
+    case $DB_APP_USER in replicator | "$PGUSER") fail "DB_APP_USER cannot be $DB_APP_USER, which has more rights" ;; esac
     configure
     exec flock --no-fork /var/lib/postgresql/data database run
 }
@@ -52,51 +57,54 @@ require_second_copy() {
     [ ! -e $file ] || grep -qxF "$setting" $file || echo "$setting" >>$file
 }
 
-# A copy from the primary gets its control file last. Patroni would wait for a person if that copy was interrupted.
+# The database is unfinished while its settings have the mark that initdb writes and `create` removes.
+# A copy from the primary gets its control file last, and initdb writes the settings before that file.
+is_unfinished() {
+    grep -qs "^$UNFINISHED" $DATA/postgresql*.conf ||
+        { [ ! -e $DATA/global/pg_control ] && { [ -e $DATA/backup_label ] || [ ! -s $DATA/postgresql.conf ]; }; }
+}
+
+# Patroni would wait for a person after an interrupted copy or first start. No client has written to such data.
 run() {
-    if [ -e $DATA/backup_label ] && [ ! -e $DATA/global/pg_control ]; then
-        echo "removing an unfinished copy of the data" >&2
-        find $DATA -mindepth 1 -maxdepth 1 ! -name backup_label -exec rm -r {} +
-        rm $DATA/backup_label
+    rm -rf $DATA.discarded
+    if [ -e $DATA ] && is_unfinished; then
+        echo "removing unfinished data" >&2
+        mv $DATA $DATA.discarded
+        rm -r $DATA.discarded
     fi
     require_second_copy
-    exec patroni /etc/database/patroni.yaml
+    exec python3 /etc/database/watch.py
 }
 
-ask() { curl --fail --silent --max-time 5 "http://127.0.0.1:8008/$1"; }
-
-streams() { ask "replica$1" | grep '"replication_state": "streaming"' >/dev/null; }
-
+# watch.py writes its verdict each second.
 check() {
-    if [ ! -e $READY ]; then
-        if ! { ask primary || { streams '?lag=1MB' && ask quorum; }; } >/dev/null; then
-            fail "this replica has not caught up with a primary yet"
-        fi
-        touch $READY
-        return
-    fi
-    streams '' || ask primary >/dev/null || fail "this replica does not stream from a primary"
-    # A task that was starting while the swarm elected a leader never gets into the DNS. Its successor does.
-    getent ahostsv4 tasks.postgres | grep -wF "$(own_address)" >/dev/null || fail "this replica is missing from the DNS"
+    [ -e $VERDICT ] || fail "this replica has not started yet"
+    [ -n "$(find $VERDICT -newermt '-30 seconds')" ] || fail "metalswarm.condition: watch.py has stopped"
+    verdict=$(cat $VERDICT)
+    echo "$verdict"
+    [ "${verdict##*"$NEWLINE"}" = healthy ]
 }
 
-# A proxy gets connections once it has reached the primary. It stays while the primary changes.
+# A proxy gets connections once it has reached the primary. It stays while there is none, unless it hangs itself.
 check_proxy() {
     if [ ! -e $READY ]; then
         pg_isready --quiet --host 127.0.0.1 || fail "no primary answers yet"
         touch $READY
         return
     fi
+    if ! pg_isready --quiet --host 127.0.0.1 --timeout 5; then
+        curl --fail --silent --max-time 5 --output /dev/null http://127.0.0.1:8404/ || fail "HAProxy does not answer"
+        echo "metalswarm.condition: this proxy reaches no primary"
+    fi
     getent ahostsv4 tasks.db | grep -wF "$(own_address)" >/dev/null || fail "this proxy is missing from the DNS"
 }
 
-# Patroni calls this with a connection string, after it has created a new database cluster.
+# Patroni calls this with a connection string, after it has created a new database cluster. logins.py does the rest.
 create() {
     require_second_copy
-    psql "$1" --set ON_ERROR_STOP=1 --set name="$DB_NAME" <<'SQL'
-SELECT pg_reload_conf();
-SELECT format('CREATE DATABASE %I', :'name') WHERE NOT EXISTS (SELECT FROM pg_database WHERE datname = :'name') \gexec
-SQL
+    sed -i "/^$UNFINISHED/d" $DATA/postgresql*.conf*
+    sync $DATA/postgresql*.conf* $DATA
+    psql "$1" --command 'SELECT pg_reload_conf()'
 }
 
 # A change of the primary ends a dump, so it gets more attempts.
@@ -112,11 +120,12 @@ dump() {
 dump_once() {
     export PGHOST=db PGCONNECT_TIMEOUT=10
     cd /var/lib/postgresql/data
-    # A new database has these two roles already, with the present password.
-    own=$(psql --no-align --tuples-only --command "SELECT quote_ident(current_user)")
-    pg_dumpall --globals-only |
-        grep -vF -e "CREATE ROLE $own;" -e "ALTER ROLE $own WITH " -e 'CREATE ROLE replicator;' \
-            -e 'ALTER ROLE replicator WITH ' >.partial
+    # A new database has these three roles already, with the present passwords.
+    own=$(psql --no-align --tuples-only --set ON_ERROR_STOP=1 --set app="$DB_APP_USER" <<'SQL'
+SELECT format(E'CREATE ROLE %1$I;\nALTER ROLE %1$I WITH ', unnest(ARRAY[current_user::text, :'app', 'replicator']))
+SQL
+    )
+    pg_dumpall --globals-only | grep -vF "$own" >.partial
     mv .partial roles.sql
     psql --no-align --tuples-only --command 'SELECT datname FROM pg_database WHERE datallowconn AND NOT datistemplate' |
         while IFS= read -r name; do
@@ -139,10 +148,13 @@ database_settings() {
 }
 
 # One transaction, which pg_restore commits only after the whole dump.
+# With --no-owner, a temporary superuser restores it, because extensions need one, and leaves it to the application.
 load() {
+    no_owner=false
     for option; do
         case $option in
-        --no-owner | --no-acl) ;;
+        --no-owner) no_owner=true ;;
+        --no-acl) ;;
         *) fail "load replaces the whole database, and accepts only --no-owner and --no-acl, not $option" ;;
         esac
     done
@@ -160,9 +172,14 @@ SELECT format('DROP SCHEMA IF EXISTS %I CASCADE', nspname) FROM pg_namespace
     WHERE nspname !~ '^pg_' AND nspname <> 'information_schema' \gexec
 CREATE SCHEMA public AUTHORIZATION pg_database_owner;
 GRANT USAGE ON SCHEMA public TO PUBLIC;
+\if :no_owner
+SELECT 'CREATE ROLE database_loader SUPERUSER' WHERE to_regrole('database_loader') IS NULL \gexec
+SET ROLE database_loader;
+\endif
 SQL
         pg_restore --single-transaction --clean --if-exists --file - "$@" "$file"
-    } | psql --host db --quiet --set ON_ERROR_STOP=1 --output /dev/null
+        ! $no_owner || echo 'RESET ROLE; REASSIGN OWNED BY database_loader TO :"app"; DROP ROLE database_loader;'
+    } | psql --host db --quiet --set ON_ERROR_STOP=1 --set no_owner=$no_owner --set app="$DB_APP_USER" --output /dev/null
     echo "loaded the dump into the database $PGDATABASE" >&2
 }
 

@@ -4,7 +4,7 @@ consul: {checks: [], consistency: consistent}
 restapi: {listen: "0.0.0.0:8008"}
 
 bootstrap:
-  initdb: [{encoding: UTF8}, data-checksums]
+  initdb: [{encoding: UTF8}, data-checksums, {set: database.unfinished=on}] # see `is_unfinished` in database.sh
   post_bootstrap: database create
   # Read only for a new database. Change it later with `database ctl edit-config`.
   dcs:
@@ -26,7 +26,14 @@ postgresql:
   pgpass: /tmp/pgpass
   use_unix_socket: true
   basebackup: {checkpoint: fast}
-  parameters: {unix_socket_directories: /tmp}
+  # A former primary that cannot be rewound has only commits that no client has seen succeed.
+  remove_data_directory_on_rewind_failure: true
+  parameters:
+    unix_socket_directories: /tmp
+    # A statement ends with its client, instead of keeping its locks.
+    client_connection_check_interval: 5s
+    # The TCP timeouts in compose.yaml count from a replica's last message.
+    wal_receiver_status_interval: 2s
   pg_hba:
     - local all all trust
     - local replication all trust

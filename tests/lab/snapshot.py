@@ -45,12 +45,14 @@ class Shape:
     :ivar hosts: size of the lab.
     :ivar describe: edits the settings of the dev stack.
     :ivar fill: runs after the first update, and is part of the snapshot.
+    :ivar folders: of the checkout, which `describe` copies.
     """
 
     name: str
     hosts: int
     describe: Callable[[LabStack], None]
     fill: Callable[[LabStack], None] = lambda stack: None
+    folders: Sequence[str] = ()
 
     def open(self, lab: Lab) -> LabStack:
         stack = LabStack(lab.spec.directory / "stack", pulumi(), lab)
@@ -199,7 +201,8 @@ def _key(spec: LabSpec, shape: Shape) -> str:
     image = ensure_image(spec.cache, spec.system, Run())
     # Certificates of swarm nodes end after three months. An image that is made again has other files.
     digest = hashlib.sha256(f"{spec} {demo_fleet()} {image.stat().st_mtime_ns} {datetime.now(UTC):%Y-%m}".encode())
-    sources = [path for folder in _FOLDERS for path in (CHECKOUT / folder).rglob("*") if path.suffix != ".pyc"]
+    folders = (*_FOLDERS, *shape.folders)
+    sources = [path for folder in folders for path in (CHECKOUT / folder).rglob("*") if path.suffix != ".pyc"]
     for path in sorted([*sources, *(CHECKOUT / file for file in (*_FILES, inspect.getfile(shape.describe)))]):
         if path.is_file():
             digest.update(f"{path}\0".encode() + path.read_bytes())

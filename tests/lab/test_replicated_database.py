@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from lab.bmc.client import PowerAct
 from tests.acme import Pebble
 from tests.lab.labs import small_lab
+from tests.lab.replicated.faults import power_cut, pulled_cable
 from tests.lab.replicated.site import HOSTS, ReplicatedSite
 from tests.lab.replicated.writers import Writes
 from tests.lab.stack import LabStack
@@ -50,15 +50,6 @@ def no_write_is_lost(site: ReplicatedSite, writes: Writes) -> Iterator[None]:
     assert acknowledged <= site.notes()
 
 
-def await_other_primary(site: ReplicatedSite, old: str) -> None:
-    witness = next(host for host in HOSTS if host != old)
-
-    def has_changed() -> bool:
-        return any(member["role"] == "leader" and host != old for host, member in site.members(witness).items())
-
-    wait_for("another replica is the primary", has_changed, seconds=300, interval=2)
-
-
 def test_wagtail_runs_on_three_copies(site: ReplicatedSite) -> None:
     site.await_whole()
     assert "Welcome to your new Wagtail site" in site.visit("cms").text
@@ -74,26 +65,16 @@ def test_a_second_container_on_a_volume_waits_for_the_first(site: ReplicatedSite
 
 @pytest.mark.usefixtures("no_write_is_lost")
 def test_a_power_cut_of_the_primary(site: ReplicatedSite, writes: Writes) -> None:
-    host = site.stack.lab.host(primary := site.primary())
-    host.kill()
-    try:
-        await_other_primary(site, primary)
+    with power_cut(site.stack.lab.host(primary := site.primary())):
+        site.await_other_primary(primary)
         writes.await_more()
-    finally:
-        host.power(PowerAct.ON)
-        host.wait_for_ssh()
 
 
 @pytest.mark.usefixtures("no_write_is_lost")
 def test_a_partition_of_the_primary(site: ReplicatedSite, writes: Writes) -> None:
-    host = site.stack.lab.host(primary := site.primary())
-    host.unplug_network()
-    try:
-        await_other_primary(site, primary)
+    with pulled_cable(site.stack.lab.host(primary := site.primary())):
+        site.await_other_primary(primary)
         writes.await_more()
-    finally:
-        host.plug_network()
-        host.wait_for_ssh()
 
 
 @pytest.mark.usefixtures("no_write_is_lost")

@@ -28,6 +28,8 @@ _THREE_SERVERS, _THREE_KERNELS = "lab/three_servers ordinary (long)", "lab/three
 """Jobs in which one cluster goes through all steps of a guide, with a reboot of each host and a replacement."""
 _REPLICATED = "lab/replicated_database (long)"
 """Job in which clients write to one database through all failures. Its idle cluster needs more than one processor."""
+_RANDOM_FAULTS = "lab/random_faults (long)"
+"""Job that strings faults together for a fixed time, on such a database."""
 _STORY = "lab/main_path"
 """Job in which one cluster goes from its first update to the repair of a dead host."""
 _EMULATED = ("boot_host", "boot_parts", "console", "first_rack", "media", "netboot", "over_ssh", "production")
@@ -35,7 +37,7 @@ _OWN_KERNEL = ("application_ingress", "newest_engine", "own_kernel", "power_cut"
 
 
 def is_too_long(job: str, seconds: float) -> bool:
-    exempt = (_PRODUCTION, _OVER_SSH, _ENVIRONMENTS, _APPLICATIONS, _INGRESS, _APPLICATION_INGRESS)
+    exempt = (_PRODUCTION, _OVER_SSH, _ENVIRONMENTS, _APPLICATIONS, _INGRESS, _APPLICATION_INGRESS, _RANDOM_FAULTS)
     return seconds > _LONGEST and job not in (*exempt, _STORY, _THREE_SERVERS, _THREE_KERNELS, _REPLICATED)
 
 
@@ -69,7 +71,7 @@ class Group:
 
     @property
     def runs_alone(self) -> bool:
-        return self.name in (_PRODUCTION, _TUTORIAL, _INGRESS, _THREE_KERNELS, _REPLICATED)
+        return self.name in (_PRODUCTION, _TUTORIAL, _INGRESS, _THREE_KERNELS, _REPLICATED, _RANDOM_FAULTS)
 
     @property
     def needs_built_kernel(self) -> bool:

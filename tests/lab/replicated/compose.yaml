@@ -4,7 +4,7 @@ x-django: &django
   build: .
   environment:
     DJANGO_SECRET_KEY: ${SECRET_KEY}
-    POSTGRES_PASSWORD: ${DB_PASSWORD}
+    POSTGRES_PASSWORD: ${DB_APP_PASSWORD}
     PGCONNECT_TIMEOUT: "2"
 
 services:

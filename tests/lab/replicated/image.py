@@ -11,7 +11,7 @@ from lab.image import ensure_image
 from lab.mirror import ensure_packages
 from lab.process import made_once, put_link
 from lab.registry import write_image
-from lab.spec import LabSpec
+from lab.spec import LabSpec, System
 from metalswarm.wait import Run
 
 _INSTALLED = ("patroni", "python3-consul", "haproxy", "curl")
@@ -21,10 +21,15 @@ _UNUSED_PATHS = (
     *(f"usr/lib/{name}" for name in ("postgresql/17/lib/bitcode", "systemd", "udev")),
     *("dev", "var/cache", "var/lib/apt"),
 )
-# A build in the lab reaches no package server. This accepts exactly the packages that the image has already.
-_APT_GET = f"""#!/bin/sh
+# A build in the lab reaches no package server. This accepts exactly the packages and versions that the image has.
+_APT_GET = """#!/bin/sh
 for word; do
-  case $word in update | install | -* | {" | ".join(_INSTALLED)}) ;; *) echo "no package $word"; exit 100 ;; esac
+  case $word in update | install | -*) continue ;; *=*) ;; *) word="$word=*" ;; esac
+  for installed in {installed}; do
+    case $installed in $word) continue 2 ;; esac
+  done
+  echo "no package $word"
+  exit 100
 done
 """
 _START = {
@@ -45,8 +50,8 @@ def offer_postgres(spec: LabSpec) -> None:
 
 def _make(spec: LabSpec, directory: Path) -> None:
     root = directory / "root"
-    check_call(["cp", "--archive", ensure_image(spec.cache, spec.system, Run()), root])
-    packages = ensure_packages(spec.cache, spec.system, Run(), more=("postgresql-17", *_INSTALLED), base=False)
+    check_call(["cp", "--archive", ensure_image(spec.cache, System.DEBIAN_13, Run()), root])
+    packages = ensure_packages(spec.cache, System.DEBIAN_13, Run(), more=("postgresql-17", *_INSTALLED), base=False)
     for package in packages.glob("*.deb"):
         if not package.name.startswith(_UNUSED_PACKAGES):
             files = check_output(["dpkg-deb", "--fsys-tarfile", package])
@@ -54,7 +59,9 @@ def _make(spec: LabSpec, directory: Path) -> None:
     for path in _UNUSED_PATHS:
         shutil.rmtree(root / path, ignore_errors=True)
     (root / "usr/lib/postgresql/17/lib/llvmjit.so").unlink()  # without LLVM, it breaks pg_rewind
-    (root / "usr/bin/apt-get").write_text(_APT_GET)
+    versions = dict(package.name.split("_")[:2] for package in packages.glob("*.deb"))
+    installed = (f"{name}={versions.get(name, 'of-the-base-system')}" for name in _INSTALLED)
+    (root / "usr/bin/apt-get").write_text(_APT_GET.format(installed=" ".join(installed)))
     for name, line in (("passwd", "postgres:x:999:999::/var/lib/postgresql:/bin/sh"), ("group", "postgres:x:999:")):
         with (root / "etc" / name).open("a") as file:
             print(line, file=file)

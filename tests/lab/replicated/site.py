@@ -20,22 +20,28 @@ HOSTS = ("n1", "n2", "n3")
 _TIMEOUTS = '"OPTIONS": {"tcp_user_timeout": 5000, "keepalives_idle": 2, "keepalives_interval": 1},'
 
 
+def others(host: str) -> list[str]:
+    return [other for other in HOSTS if other != host]
+
+
 def container_of(service: str) -> str:
     """Return a word for a host's shell, which names the service's container."""
     return f"$(docker ps -qf label=com.docker.swarm.service.name={service})"
 
 
 class ReplicatedDatabase(Sites):
-    """Three managers with HTTPS, and a Docker stack that includes the example."""
+    """Three managers, and a Docker stack that includes the example."""
 
     docker_stack = "cms"
 
     def add_example(self) -> None:
         self.stack.fleet["clusters"]["blue"]["managers"] = [*HOSTS]
-        self.add_https()
         offer_postgres(self.stack.lab.spec)
         shutil.copytree(CHECKOUT / "examples/postgres", self.stack.project.folder / "postgres", dirs_exist_ok=True)
-        self.stacks[self.docker_stack]["consul"] = ["postgres"]
+        settings = self.stacks[self.docker_stack]
+        settings["consul"] = ["postgres"]
+        settings["secrets"] = settings["secrets"] | {"DB_PASSWORD": "admin", "DB_APP_PASSWORD": "db"}
+        self.stack.project.environment["METALSWARM_SECRET_ADMIN"] = "tests-only-admin-password"
 
     @property
     def container(self) -> str:
@@ -57,17 +63,27 @@ class ReplicatedDatabase(Sites):
         (host,) = (name for name, member in self.members().items() if member["role"] == "leader")
         return host
 
-    def await_whole(self) -> None:
-        """Wait until there are three copies again, and all services work."""
+    def await_other_primary(self, old: str) -> None:
+        def has_changed() -> bool:
+            members = self.members(others(old)[0])
+            return any(member["role"] == "leader" and host != old for host, member in members.items())
 
+        wait_for("another replica is the primary", has_changed, seconds=300, interval=2)
+
+    def await_copies(self) -> None:
         def streaming() -> bool:
             return sorted(member["state"] for member in self.members().values()) == ["running", *["streaming"] * 2]
+
+        wait_for("two replicas stream", streaming, seconds=600, interval=3)
+
+    def await_whole(self) -> None:
+        """Wait until there are three copies again, and all services work."""
 
         def is_good() -> bool | Pending:
             status = self.status()
             return not status.returncode or Pending(status.stdout)
 
-        wait_for("two replicas stream", streaming, seconds=600, interval=3)
+        self.await_copies()
         wait_until("status is good", is_good, deadline=Run().deadline(300), interval=5)
 
 
@@ -80,9 +96,11 @@ class ReplicatedSite(ReplicatedDatabase):
         self.prepare()
         self.add("cms", ipvs=True)  # the example needs no virtual address
         self.add_example()
+        self.add_https()
         shutil.copy(Path(__file__).with_name("compose.yaml"), project / "cms")
         self.edit("cms/mysite/settings/local.py", '"HOST": "db",', f'"HOST": "db", {_TIMEOUTS}')
         self.edit("cms/mysite/settings/local.py", '"NAME": "postgres"', '"NAME": "wagtail"')
+        self.edit("cms/mysite/settings/local.py", '"USER": "postgres"', '"USER": "app"')
         self.stacks["cms"]["environment"] = {"DB_NAME": "wagtail"}
 
     def written_to(self) -> AbstractContextManager[Writes]:

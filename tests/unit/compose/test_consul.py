@@ -110,7 +110,7 @@ def test_a_rotation_needs_a_ca_that_the_services_trust(tmp_path, before, after, 
 def test_the_example_of_postgres_can_be_included_without_a_warning(tmp_path, compose_bin):
     shutil.copytree(CHECKOUT / "examples/postgres", tmp_path / "postgres")
     (tmp_path / ".env").touch()
-    stack = {"compose": True, "build": True, "secrets": {"DB_PASSWORD": "db"}}
+    stack = {"compose": True, "build": True, "secrets": {"DB_PASSWORD": "db", "DB_APP_PASSWORD": "db"}}
     text = "include: [postgres/compose.yaml]"
     cluster = {"managers": ["n1", "n2", "n3"], "backup": {"volumes": {"exclude": ["shop_postgres"]}}}
     prepared = prepare(tmp_path, consul=["postgres"], text=text, stack=stack, **cluster)
@@ -132,7 +132,7 @@ def test_only_a_service_without_consul_lacks_its_variables(tmp_path):
 @pytest.mark.parametrize("consul", [False, ["db"]])
 def test_the_example_of_postgres_is_refused_if_it_does_not_get_consul(tmp_path, compose_bin, consul):
     shutil.copytree(CHECKOUT / "examples/postgres", tmp_path / "postgres")
-    stack = {"compose": True, "build": True, "secrets": {"DB_PASSWORD": "db"}}
+    stack = {"compose": True, "build": True, "secrets": {"DB_PASSWORD": "db", "DB_APP_PASSWORD": "db"}}
     prepared = prepare(tmp_path, consul=consul, text="include: [postgres/compose.yaml]", stack=stack)
     (harm,) = prepared.harms
     assert "so the service needs Consul, which it does not get; allowed: postgres in `consul: [...]`" in harm

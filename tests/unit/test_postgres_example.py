@@ -1,0 +1,131 @@
+"""The rules by which a replica of `examples/postgres` judges itself."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from examples.postgres.rules import GIVE_UP, GRACE, STUCK, Action, Cluster, Judge, Member, Seen, Verdict
+
+PRIMARY, REPLICA = Member("a", "primary", "running"), Member("a", "replica", "running", 7)
+EMPTY = Member("a", "uninitialized", "stopped")
+WHOLE = Cluster({"n1": PRIMARY, "n2": REPLICA, "n3": REPLICA}, "n1", frozenset({"n2", "n3"}), "n1", "4711")
+ON_PRIMARY = Seen("n1", WHOLE, "running", is_primary=True, was_healthy=True)
+ON_REPLICA = Seen("n2", WHOLE, "running", was_healthy=True)
+HOURS = 7200
+
+
+def verdicts(rounds: int, seen: Seen, **changes: Any) -> list[Verdict]:
+    judge, seen = Judge(), replace(seen, **changes)
+    return [judge.verdict(seen) for _ in range(rounds)]
+
+
+def actions(seen: Seen, **changes: Any) -> set[Action]:
+    return {verdict.action for verdict in verdicts(HOURS, seen, **changes) if verdict.action}
+
+
+def without_primary(**members: Member) -> Cluster:
+    return replace(WHOLE, members=members, primary="")
+
+
+def test_a_working_database_states_nothing() -> None:
+    assert {*verdicts(HOURS, ON_PRIMARY), *verdicts(HOURS, ON_REPLICA, streams=True)} == {Verdict(is_healthy=True)}
+
+
+@pytest.mark.parametrize("silence", ["postgres_silence", "patroni_silence", "peers_silence"])
+def test_a_primary_that_serves_nobody_says_so_and_then_gives_way(silence: str) -> None:
+    (early,), (late,) = (verdicts(1, ON_PRIMARY, **{silence: rounds}) for rounds in (GRACE, GIVE_UP))
+    assert (bool(early.condition), early.action, late.action) == (True, None, Action.RESTART)
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {"cluster": replace(WHOLE, members={"n1": PRIMARY, "n2": REPLICA})},
+        {"cluster": replace(WHOLE, successors=frozenset())},
+        {"consul_silence": GRACE},
+    ],
+    ids=["one replica", "no successor", "no Consul"],
+)
+def test_an_isolated_primary_stays_if_the_others_could_not_do_better(changes: dict[str, Any]) -> None:
+    assert not actions(ON_PRIMARY, peers_silence=HOURS, **changes)
+
+
+def test_a_full_primary_reports_the_error_and_stays_a_healthy_copy() -> None:
+    assert not actions(ON_PRIMARY, login_error="too many clients")
+    last = verdicts(GRACE, ON_PRIMARY, login_error="too many clients")[-1]
+    assert str(last) == "metalswarm.condition: the application cannot connect: too many clients\nhealthy\n"
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {"primary_silence": GRACE, "streams": True},
+        {"consul_silence": HOURS},
+        {"cluster": without_primary(n2=REPLICA, n3=REPLICA)},
+        {"cluster": replace(WHOLE, members={**WHOLE.members, "n1": replace(PRIMARY, state="starting")})},
+        {"cluster": replace(WHOLE, primary="n2", members={"n2": PRIMARY})},
+    ],
+    ids=["unreachable", "no Consul", "no primary", "primary starts", "is promoted"],
+)
+def test_without_a_working_primary_a_replica_is_neither_healthy_nor_restarted_nor_erased(changes: dict) -> None:
+    found = verdicts(HOURS, ON_REPLICA, is_wal_gone=True, **changes)
+    assert not [one for one in found if one.is_healthy or one.action or "reinit" in one.next]
+    assert found[GRACE].condition
+
+
+def test_a_replica_whose_wal_is_gone_gets_a_new_copy() -> None:
+    assert verdicts(GRACE, ON_REPLICA, is_wal_gone=True)[-1].action is Action.COPY_AGAIN
+
+
+def test_a_stuck_replica_is_restarted_once_and_then_names_the_cure() -> None:
+    assert actions(ON_REPLICA) == {Action.RESTART}
+    assert not actions(ON_REPLICA, was_healthy=False)
+    assert "`database ctl reinit postgres n2 --force`" in verdicts(STUCK, ON_REPLICA, was_healthy=False)[-1].next
+
+
+def test_a_growing_copy_may_take_any_time() -> None:
+    judge = Judge()
+    for size in range(HOURS):
+        verdict = judge.verdict(replace(ON_REPLICA, progress=f"copied {size} kB"))
+        assert str(verdict) == f"metalswarm.progress: copied {size} kB\nnot healthy\n"
+
+
+def test_a_server_that_keeps_crashing_makes_no_progress() -> None:
+    judge = Judge()
+    found = [judge.verdict(replace(ON_REPLICA, progress=step)) for step in ["waiting", "replaying"] * STUCK]
+    assert ({verdict.progress for verdict in found[1:]}, found[-1].action) == ({"replaying"}, Action.RESTART)
+
+
+def test_only_the_most_advanced_copy_asks_for_the_decision_and_not_during_an_election() -> None:
+    cluster = without_primary(n1=EMPTY, n2=REPLICA, n3=replace(REPLICA, position=6))
+    found = verdicts(GIVE_UP, ON_REPLICA, cluster=cluster)
+    assert [bool(verdict.decision) for verdict in found[-2:]] == [False, True]
+    assert "`database ctl failover --candidate n2 --force`" in found[-1].next
+    assert not any(
+        one.decision for name in ("n1", "n3") for one in verdicts(HOURS, ON_REPLICA, cluster=cluster, name=name)
+    )
+
+
+def test_nobody_is_asked_while_the_last_primary_recovers() -> None:
+    cluster = without_primary(n1=replace(PRIMARY, state="starting"), n2=REPLICA)
+    assert not verdicts(5 * STUCK, ON_REPLICA, cluster=cluster)[-1].decision
+
+
+def test_a_first_start_begins_again_only_if_nobody_works_on_it() -> None:
+    idle = Cluster({"n1": EMPTY, "n2": EMPTY}, identifier="")
+    busy = replace(idle, members={"n1": replace(EMPTY, state="initializing new cluster"), "n2": EMPTY})
+    assert (actions(ON_REPLICA, cluster=idle), actions(ON_REPLICA, cluster=busy)) == ({Action.CREATE_AGAIN}, set())
+
+
+def test_a_database_whose_copies_are_away_is_never_created_again() -> None:
+    cluster = without_primary(n2=EMPTY)
+    assert not actions(ON_REPLICA, cluster=cluster)
+    assert "no replica that runs has a copy" in verdicts(GIVE_UP, ON_REPLICA, cluster=cluster)[-1].decision
+
+
+def test_a_replica_that_is_missing_from_the_dns_restarts_unless_the_quorum_is_lost() -> None:
+    assert actions(ON_PRIMARY, is_in_dns=False) == {Action.RESTART}
+    assert not actions(ON_PRIMARY, is_in_dns=False, consul_silence=GRACE)
