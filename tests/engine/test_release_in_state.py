@@ -18,7 +18,7 @@ def plan_inputs(state):
     return next(resource["inputs"] for resource in state["resources"] if resource["type"].endswith(":FleetPlan"))
 
 
-def test_an_older_release_may_refresh_and_needs_a_consent_to_update(stack, tmp_path):
+def test_an_older_release_may_refresh_and_needs_a_consent_to_update_or_destroy(stack, tmp_path):
     stack.up_with(document()).expect()
     state = stack.export()
     assert plan_inputs(state)["release"] == this_release()
@@ -28,6 +28,10 @@ def test_an_older_release_may_refresh_and_needs_a_consent_to_update(stack, tmp_p
     stack.run("stack", "import", "--stack", stack.stack, "--file", str(tmp_path / "state.json")).expect()
     consent = f"99.0.0 to {this_release()}"
     assert f"`limits.downgrade: {consent}`" in " ".join(stack.up().expect(ok=False).output.split())
+    before = len(state["resources"])
+    refused = stack.run("destroy", "--yes", "--run-program", "--stack", stack.stack).expect(ok=False)
+    assert f"`limits.downgrade: {consent}`" in " ".join(refused.output.split())
+    assert len(stack.export()["resources"]) == before
     stack.run("refresh", "--yes", "--run-program", "--stack", stack.stack).expect()
     assert plan_inputs(stack.export())["release"] == "99.0.0"
     stack.up_with(document() | {"limits": {"downgrade": consent}}).expect()

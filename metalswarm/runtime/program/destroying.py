@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -14,9 +15,11 @@ from metalswarm.cluster.dissolving import SwarmContents, describe_known, latest_
 from metalswarm.cluster.partial import Part
 from metalswarm.commands.review.report import Report
 from metalswarm.compat.plan import read_plan
-from metalswarm.errors import PlanRefused
+from metalswarm.compat.releases import refuse_newer_state
+from metalswarm.errors import PlanRefused, SettingsError
 from metalswarm.machine.unsaved import read_unsaved
 from metalswarm.rollout.destroying import Destruction, forbidden_destroy
+from metalswarm.runtime.command.saved_state import read_state
 from metalswarm.runtime.command.selected import for_stack
 from metalswarm.runtime.program.contents import read_contents
 from metalswarm.runtime.provider.partial import check_destroy
@@ -48,6 +51,8 @@ async def describe_destroy(fleet: Fleet, built: BuiltFleet) -> bool:
         # that the program has not registered.
         raise pulumi.RunError(for_stack(refusal, pulumi.get_stack()))
     try:
+        with suppress(SettingsError):  # the provider's guards decide about an unreadable state
+            refuse_newer_state(read_state(fleet.owner), fleet.limits.downgrade)
         parts = check_destroy(fleet.owner)
         # The provider would refuse too, but the engine drops `DockerStacks` from the state without asking it.
         if fleet.limits.destroy is DestroyRule.REFUSE and (not parts or any(part.selected for part in parts)):
