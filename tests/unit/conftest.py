@@ -1,5 +1,7 @@
 from __future__ import annotations
 
+import os
+import socket
 from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
@@ -11,6 +13,9 @@ from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Run
 from tests.unit.ssh.loopback_sshd import Sshd, need_sshd
 
+_MADE_UP = ("10.0.0.", "10.9.0.", "192.0.2.", "198.51.100.")
+_NETWORK = "/proc/thread-self/ns/net"
+
 
 @pytest.fixture(scope="session", autouse=True)
 def signatures_read_once() -> Iterator[None]:
@@ -19,6 +24,22 @@ def signatures_read_once() -> Iterator[None]:
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(main, "get_params_from_function", cache(main.get_params_from_function))
+        yield
+
+
+@pytest.fixture(scope="session", autouse=True)
+def no_connection_to_made_up_hosts() -> Iterator[None]:
+    """Fail a test that dials a host of the example fleets, unless it has entered a network of its own."""
+    connect, outside = socket.socket.connect, os.readlink(_NETWORK) if os.path.islink(_NETWORK) else None
+
+    def checked(self: socket.socket, address) -> None:
+        is_made_up = self.type == socket.SOCK_STREAM and str(address[0]).startswith(_MADE_UP)
+        if is_made_up and (outside is None or os.readlink(_NETWORK) == outside):
+            pytest.fail(f"a unit test connects to {address[0]}")
+        connect(self, address)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(socket.socket, "connect", checked)
         yield
 
 

@@ -87,6 +87,7 @@ def test_without_a_free_server_a_worker_of_another_rack_becomes_the_manager(tmp_
 def test_what_nothing_can_heal_is_named_and_left_alone(tmp_path: Path) -> None:
     wanted = settings()
     del wanted["pools"]["spare"]
+    wanted["clusters"]["blue"]["backup"] = {"volumes": "none"}  # a dead keeper gives way also without a spare
     draft = draft_of(tmp_path, wanted, n5={"protected": True})
     findings = heal(draft, status(draft, "n4", "n5"))
     assert [(one.what, one.edits) for one in findings] == [

@@ -44,13 +44,13 @@ def edited(**changes: Any) -> dict[str, Any]:
     [
         (document(), {}, ""),
         (edited(pools__core__hosts=["n1", "n2", "n5"]), {}, "(hosts n5)"),
-        (edited(pools__core__hosts=["n1"]), {}, "(hosts n2)"),
+        (edited(pools__core__hosts=["n1"]), {}, "(hosts n1, n2; clusters blue)"),  # a keeper of backups leaves
         (edited(pools__core__labels={"tier": "web"}), {}, "(hosts n1, n2)"),
-        (edited(clusters__blue__identity={"join": 2}), {}, "(clusters blue)"),
+        (edited(clusters__blue__identity={"join": 2}), {}, "(hosts n1; clusters blue)"),  # keys of its backups
         (edited(docker__version="24.*", pools__spare__power="on"), {}, "(hosts n4; docker)"),
         (document(), {"n3": {"address": "10.0.0.33"}}, "(hosts n3)"),
         (edited(deadlines={"boot": 60}), {}, ""),
-        (edited(clusters__blue__stacks={"shop": "shop.yml"}), {}, "(hosts n1, n2; clusters blue)"),  # backups begin
+        (edited(clusters__blue__stacks={"shop": "shop.yml"}), {}, "(services of blue)"),
         (edited(clusters__blue__safe_updates=False), {}, "(services of blue)"),
     ],
 )
@@ -78,7 +78,7 @@ def test_another_host_key_in_the_inventory_counts_before_an_update_has_applied_i
     fleet, line = compared_fleet(small_fleet(tmp_path, n2={"host_key": key, "address": "10.0.0.22"}), state_of(last))
     assert fleet.hosts["n2"].access.host_key == key
     assert fleet.hosts["n2"].access.address == last.hosts["n2"].access.address
-    assert "(hosts n2)" in line
+    assert "(hosts n1, n2)" in line, "n1 sends its backups to that address"
 
 
 @pytest.mark.parametrize("state", [{"version": 3, "deployment": None}, {"deployment": {"resources": []}}])
@@ -95,7 +95,7 @@ def test_services_are_those_of_the_last_update_too(tmp_path: Path) -> None:
     )
     assert compared_fleet(last, state_of(last)) == (last, "")
     fleet, line = compared_fleet(small_fleet(tmp_path), state_of(last))
-    assert "(hosts n1, n2; clusters blue)" in line
+    assert "(hosts n1; clusters blue)" in line
     assert fleet.clusters["blue"].stacks == last.clusters["blue"].stacks
 
 

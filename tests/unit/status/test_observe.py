@@ -275,7 +275,9 @@ def test_a_service_counts_hosts_that_are_off(tmp_path, monkeypatch) -> None:
     monkeypatch.setattr(observe, "open_manager", lambda ctx, cluster: nullcontext((api, View("s", ()))))
     monkeypatch.setattr(observe, "leader_api", refuse)
     monkeypatch.setattr(observe, "read_nodes", refuse)
-    site: Any = Site(small_fleet(tmp_path))
+    wanted = document()
+    wanted["clusters"]["blue"]["backup"] = {"volumes": "none"}
+    site: Any = Site(small_fleet(tmp_path, wanted))
     (hello,) = observe.observe_fleet(site, ["n1", "n2"]).stacks
     assert hello.tasks.state == "0 of 1"
     assert hello.services[0].error == "0 of 1 tasks run, missing on n2"
