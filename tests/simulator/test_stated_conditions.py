@@ -2,6 +2,8 @@
 
 import pytest
 
+from metalswarm.errors import SettingsError
+from metalswarm.swarm.tasks import task_errors
 from tests.simulator import test_guards, test_min_replicas
 from tests.simulator.clock import Clock
 from tests.simulator.replicated import SERVICE, VOLUME, healthy_hosts
@@ -66,6 +68,25 @@ def test_a_host_that_is_only_off_is_switched_on_before_a_decision_that_loses_dat
     say(user, LONE, "n2")
     user.play("off n3; off n4; stall n2")
     assert "it switches n3, n4 on" in user.simulation.status().next_step
+
+
+def test_a_host_that_has_left_the_swarm_does_not_delay_a_decision(user):
+    say(user, LONE, "n2")
+    user.play("off n4; stall n2; stall n3")
+    user.world.swarm.remove_node(user.world.swarm.nodes[user.world.hosts["n4"].node])
+    assert user.simulation.status().next_step.startswith(PROMOTE)
+
+
+def test_no_statement_is_shown_if_its_secrets_are_unknown(user, monkeypatch):
+    def refuse(*_):
+        raise SettingsError(["Compose is missing; run `metalswarm init --setup`"])
+
+    say(user, LONE, "n2")
+    monkeypatch.setattr(task_errors, "knows_stack_secrets", lambda _: False)
+    monkeypatch.setattr(task_errors, "read_sources", refuse)
+    status = user.simulation.status()
+    assert "no primary" not in str(status.to_dict())
+    assert "unknown here: Compose is missing; run `metalswarm init --setup`" in status.next_step
 
 
 def test_an_update_asks_for_a_decision_at_once_and_ends_soon(user, monkeypatch):

@@ -128,9 +128,8 @@ def _steps(found: Findings) -> Iterator[str]:
         why = "the last update was killed while it changed these hosts"
         # This step hides those below, and the rollout may wait for a host that only a refresh repairs.
         yield f"{UP}, which brings {names} to the present configuration: {why}"
+    yield from _around_decision(found, hosts)
     yield _switched(hosts)
-    yield _lost_overlay(hosts)  # its repair loses nothing, and may make a decision needless
-    yield _decision(found)
     yield from _silent(hosts)
     # Without its BMC, nothing tells why a host is unreachable.
     yield from (host.power.next_step for host in hosts if host.power.state == "no jump host" and not host.ready.good)
@@ -154,6 +153,14 @@ def _lost_quorum(found: Findings) -> Iterator[str]:
             f"run `metalswarm recover {cluster}`. It continues with the servers that are left. Before that, repair "
             f"{names_in_short(gone)} if you can: what only these hosts have stored is lost"
         )
+
+
+def _around_decision(found: Findings, hosts: Sequence[HostStatus]) -> Iterator[str]:
+    """Yield first what loses nothing and may make a decision needless: the return of a node or of its network."""
+    if _switched([host for host in hosts if host.swarm.state != "absent"]):
+        yield _switched(hosts)
+    yield _lost_overlay(hosts)
+    yield _decision(found)
 
 
 def _lost_overlay(hosts: Sequence[HostStatus]) -> str:

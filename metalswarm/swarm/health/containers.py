@@ -25,7 +25,7 @@ from metalswarm.swarm.health.state import (
     lacks_endpoint,
     task_in,
 )
-from metalswarm.swarm.tasks.task_errors import masked_task_output
+from metalswarm.swarm.tasks.task_errors import masked_task_output, withheld_because
 
 _Entry = Mapping[str, Any]
 _Examine = Callable[[DockerApi, Checkup, _Entry], Checkup]
@@ -56,6 +56,8 @@ def read_checkups(ctx: Context, hosts: Mapping[str, str]) -> list[Checkup]:
             return replace(checkup, health=Health.UNKNOWN)
         inspected, mask = answer.json(), partial(masked_task_output, ctx, host=checkup.host)
         checkup = checkup.with_checks(inspected, mask, _cluster_option(ctx, checkup.host))
+        if checkup.stated.cure and (reason := withheld_because(ctx, checkup.host)):  # its commands are Metalswarm's
+            checkup = replace(checkup, stated=replace(checkup.stated, cure=reason))
         if checkup.health is Health.HEALTHY and has_failed_last_check(inspected):
             return replace(checkup, health=Health.FAILING)
         if checkup.health is not Health.STARTING or checkup.is_stating:

@@ -15,7 +15,7 @@ from metalswarm.masking import knows_stack_secrets, masked, masked_output
 from metalswarm.swarm.stacks_values import read_values
 from metalswarm.swarm.tasks.placement import NodeCandidate, Task, cause_of
 
-__all__ = ["TaskErrors", "masked_task_output", "plain_lines"]
+__all__ = ["TaskErrors", "masked_task_output", "plain_lines", "withheld_because"]
 
 _SECONDS = 8.0
 _LONGEST = 200
@@ -119,8 +119,11 @@ class TaskErrors:
 
 def masked_task_output(ctx: Context, output: str, host: str) -> str:
     """Hide the secrets in a text of a task. `status` and the check of a host first have to read the stacks."""
-    if not output:
-        return ""
+    return output and (withheld_because(ctx, host) or masked_output(strip_escape_codes(output)))
+
+
+def withheld_because(ctx: Context, host: str) -> str:
+    """Return the text that takes the place of a task's output; empty if its secrets are known."""
     member = ctx.fleet.hosts.get(host)
     for cluster in [member.cluster] if member and member.cluster else ctx.fleet.clusters:
         if knows_stack_secrets(cluster):
@@ -131,7 +134,7 @@ def masked_task_output(ctx: Context, output: str, host: str) -> str:
         except SettingsError as error:
             cause = error.problems[0].partition("; allowed")[0]
             return f"output not shown, because its secrets are unknown here: {cause}"
-    return masked_output(strip_escape_codes(output))
+    return ""
 
 
 def plain_lines(output: str) -> list[str]:
