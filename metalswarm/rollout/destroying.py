@@ -154,8 +154,7 @@ class Destruction:
         line = Line(text, on_hosts(hosts, Verb.INSTALL), on_hosts(hosts, *_WITH_INSTALL))
         yield line.doubting(on_hosts(self.leavers.begun, Verb.INSTALL))
         for cluster in self.last.clusters.values():
-            backups = cluster.backup.volumes
-            if keepers := [host for host in hosts if backups and host in backups.keepers]:
+            if keepers := [host for host in hosts if host in cluster.volume_keepers]:
                 yield Line(f"{cluster.name}: the volume backups on {', '.join(keepers)} WILL BE ERASED, without a copy")
 
     def _losses(self, clusters: Collection[str], observed: Mapping[str, SwarmContents]) -> str:

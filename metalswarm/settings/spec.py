@@ -289,6 +289,12 @@ class ClusterSpec:
         return bool(self.stacks or self.workloads or self.manager.portainer or self.https)
 
     @property
+    def volume_keepers(self) -> tuple[str, ...]:
+        """The hosts that may have backups of volumes. Chosen keepers of a cluster without stacks have its state."""
+        backups = self.backup.volumes
+        return backups.keepers if backups and (self.has_stacks or not backups.chosen) else ()
+
+    @property
     def stacks_with_consul(self) -> tuple[str, ...]:
         return tuple(name for name, stack in self.stacks.items() if stack.consul)
 

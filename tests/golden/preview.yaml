@@ -136,7 +136,10 @@ a worker becomes a spare, and its pool requires a reinstall:
   - "blue: n4 leaves"
   - "n4: Docker Engine is stopped before the reinstall"
   - "n4 is switched off"
-  - "4 other hosts are not touched"
+  - "volumes are backed up to n1, n2 (hourly; containers pause for up to 5 s): n1, n3"
+  - "volumes are backed up to n1, n2 (hourly; containers pause for up to 5 s); rclone serves a backup repository on port 8477; backups are deleted after 30 days; the repository gets any earlier backups that other hosts keep: n2"
+  - "1 other host is not touched"
+  - "setting clusters.blue.backup.volumes.to: n1, n4 to n1, n2"
 
 another server takes a name:
   before: {pools: {web: {boot_mode: uefi}}}
@@ -193,7 +196,10 @@ a worker becomes a spare:
   - "blue: n4 leaves"
   - "n4: Docker Engine is stopped, its data stays"
   - "n4 is switched off"
-  - "4 other hosts are not touched"
+  - "volumes are backed up to n1, n2 (hourly; containers pause for up to 5 s): n1, n3"
+  - "volumes are backed up to n1, n2 (hourly; containers pause for up to 5 s); rclone serves a backup repository on port 8477; backups are deleted after 30 days; the repository gets any earlier backups that other hosts keep: n2"
+  - "1 other host is not touched"
+  - "setting clusters.blue.backup.volumes.to: n1, n4 to n1, n2"
 
 a host leaves the stack:
   edit: {pools: {spare: {hosts: []}}}
@@ -212,6 +218,7 @@ no container manager:
   lines:
   - "blue: n1, n2, n3 no longer run the container manager"
   - "n1, n2, n3, n4: the container manager is removed"
+  - "the closed ports follow the new settings of the cluster: n1, n2, n3, n4"
   - "1 other host is not touched"
 
 new hooks:
@@ -261,9 +268,12 @@ a host with hooks becomes a spare:
   - "blue: n4 leaves"
   - "n4: Docker Engine is stopped, its data stays"
   - "n4 is switched off"
+  - "volumes are backed up to n1, n2 (hourly; containers pause for up to 5 s): n1, n3"
+  - "volumes are backed up to n1, n2 (hourly; containers pause for up to 5 s); rclone serves a backup repository on port 8477; backups are deleted after 30 days; the repository gets any earlier backups that other hosts keep: n2"
   - "hook agent runs before leave: n4 (skipped if a host is unreachable)"
   - "hook balancer runs on this machine before leave: n4"
-  - "4 other hosts are not touched"
+  - "1 other host is not touched"
+  - "setting clusters.blue.backup.volumes.to: n1, n4 to n1, n2"
 
 a host with hooks is reinstalled:
   before: *hooks
@@ -284,6 +294,8 @@ nothing:
 settings that change no resource:
   edit: {limits: {destroy: refuse}, deadlines: {boot: 20m}, clusters: {blue: {backup: {keep: 3}, identity: {join: 2}}}}
   lines:
+  - "the backups of the cluster's state get new keys, and the earlier ones can no longer be restored: n1, n2, n3"
+  - "2 other hosts are not touched"
   - "setting clusters.blue.backup.keep: 10 to 3"
   - "setting clusters.blue.identity.join: 1 to 2"
   - "setting deadlines.boot: 900 to 1200"
@@ -301,9 +313,12 @@ a promotion and another label:
   - "blue: 2. n3 is demoted to worker (3 voters, 2 needed, 1 may fail)"
   - "blue: n4 now runs the container manager"
   - "blue: n3 no longer runs the container manager"
-  - "n1, n2 are updated in place (list of Consul servers)"
+  - "volumes are backed up to n1, n3 (hourly; containers pause for up to 5 s): n1, n2"
+  - "volumes are backed up to n1, n3 (hourly; containers pause for up to 5 s); rclone serves a backup repository on port 8477; backups are deleted after 30 days; the host no longer backs up the state of Swarm and Consul; the repository gets any earlier backups that other hosts keep: n3"
+  - "volumes are backed up to n1, n3 (hourly; containers pause for up to 5 s); the state of Swarm and Consul gets encrypted backups; its backups are copied to the other repositories; its own is no longer used, and stays on the disk: n4"
   - "n4 is updated in place (labels; services may move)"
   - "1 other host is not touched"
+  - "setting clusters.blue.backup.volumes.to: n1, n4 to n1, n3"
 
 another requirement beside a reboot:
   edit: {pools: {web: {reboot: k2, ready: {cpus: 2}}}}
@@ -335,7 +350,8 @@ a worker has a new address:
   - "Docker Engine restarts (certificate for its new address); drained first: n4"
   - "the Consul agent restarts (new address); drained first: n4"
   - "the worker leaves its swarm and joins again (address: 10.0.0.4 to 10.0.1.4); drained first: n4"
-  - "4 other hosts are not touched"
+  - "the settings of the backups are updated: n1, n2, n3, n4"
+  - "1 other host is not touched"
 
 a worker has a new address, maybe on the interface that it advertises:
   moved: [n4]
@@ -344,13 +360,14 @@ a worker has a new address, maybe on the interface that it advertises:
   - "Docker Engine restarts (certificate for its new address); drained first: n4"
   - "the Consul agent restarts (new address); drained first: n4"
   - "the worker leaves its swarm and joins again (address: 10.0.0.4 to 10.0.1.4, unless eth0 keeps its own); drained first: n4"
-  - "4 other hosts are not touched"
+  - "the settings of the backups are updated: n1, n2, n3, n4"
+  - "1 other host is not touched"
 
 a waived change of the interface:
   edit: {clusters: {blue: {override: [birth], swarm: {interface: eth1}}}}
   lines:
   - "the manager leaves its swarm and joins again, unless the quorum needs it (address: eth0 to eth1); drained in turn: n1, then n2, then n3"
   - "the worker leaves its swarm and joins again (address: eth0 to eth1); drained first: n4"
-  - "the closed ports follow the new settings of the swarm: n1, n2, n3, n4"
+  - "the closed ports follow the new settings of the cluster: n1, n2, n3, n4"
   - "1 other host is not touched"
   - "setting clusters.blue.override: none to birth"

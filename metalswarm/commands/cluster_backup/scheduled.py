@@ -89,7 +89,7 @@ def fetch_scheduled(ctx: Context, cluster: str, folder: Path, records: HostRecor
 
 
 def _keepers_in_no_pool(history: History, records: HostRecords) -> dict[str, Ssh]:
-    """The workers are in no pool while the empty cluster awaits its restore. Only their records have their keys."""
+    """Find the workers that have left their pools for a restore. Only their records have their keys."""
     ctx = history.ctx
     names = [name for name, facts in ctx.fleet.unmanaged.items() if not (facts.blank or off_limits(ctx, name))]
     keys = records.host_keys(names, {})

@@ -30,6 +30,8 @@ class Backups(Feature[BackupRole, Sequence[Difference]]):
             return Line("volume backups end; its repository stays on the disk, and is copied to any that remain in use")
         if new is None:
             return Line("volume backups end; existing backups are kept")
+        if first and new.settings.chosen:
+            return None  # every member has them, and `describe_services` names the volumes and the keepers
         before = [*_describe_role(old)] if old else []
         parts = [] if old else ["restic and rsync are installed"]
         parts += [part for part in _describe_role(new) if part not in before]

@@ -129,8 +129,7 @@ class VolumesUpdate:
                 yield Line(f"service {service.name} {text}", may=named([service.name], Verb.OUTAGE))
 
     def _erased_backups(self, host: str) -> Iterator[Line]:
-        backups = self.old.clusters[self.cluster].backup.volumes
-        if not backups or host not in backups.keepers:
+        if host not in self.old.clusters[self.cluster].volume_keepers:
             return
         wanted = self.new.clusters[self.cluster].backup.volumes
         if wanted and wanted.to == (host,):

@@ -73,6 +73,7 @@ def edits(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Fleet]:
     """Give the settings of the last update, and others that promote n4, which has a hook."""
     folder = tmp_path_factory.mktemp("edits")
     old = patched(three_managers(), {"pools": {"web": {"hooks": {"agent": {"after": "ready", "run": "install"}}}}})
+    old["clusters"]["blue"]["backup"] = {"volumes": "none"}  # otherwise the promotion itself changes `features`
     promotion = {"clusters": {"blue": {"managers": ["n1", "n2", "n4"]}}}
     return {"nothing": small_fleet(folder, old), "a promotion": small_fleet(folder, patched(old, promotion))}
 

@@ -73,8 +73,8 @@ def plan_of(image: str, replicas: str) -> dict[str, Any]:
 
 @pytest.mark.parametrize("replicas", ["1", "2"])
 def test_interrupted_services_are_named_before_hosts_and_rolling_updates_after_them(tmp_path, replicas) -> None:
-    before = small_fleet(tmp_path, three_managers())
-    leaving = small_fleet(tmp_path, patched(three_managers(), {"pools": {"web": None}}))
+    wanted = patched(three_managers(), {"clusters": {"blue": {"backup": {"volumes": "none"}}}})
+    before, leaving = small_fleet(tmp_path, wanted), small_fleet(tmp_path, patched(wanted, {"pools": {"web": None}}))
     hosts = preview_of(before, leaving).lines
     process.preview.note_stacks(
         "blue", plan_of("shop:1", replicas), plan_of("shop:2", replicas), ["shop: Swarm ignores links"]

@@ -23,9 +23,10 @@ def plans(*constraints, **deploy):
 
 @pytest.fixture
 def lines(tmp_path):
-    def lines(last=None, now=None, members="", abandon=(), n2=None, **changes):
-        old = small_fleet(tmp_path)
-        new = small_fleet(tmp_path, {**document(), "limits": {"abandon": [*abandon]}}, n2=n2 or {})
+    def lines(last=None, now=None, members="", abandon=(), n2=None, backups=None, **changes):
+        old, wanted = small_fleet(tmp_path), document()
+        wanted["clusters"]["blue"]["backup"] = {"volumes": backups}
+        new = small_fleet(tmp_path, {**wanted, "limits": {"abandon": [*abandon]}}, n2=n2 or {})
         known = Known(members or digest_members(old, "blue"), {"shop_data": "n2"})
         stacks = StacksUpdate(last or plans(), now or last or plans())
         return [*VolumesUpdate(old, new, "blue", stacks, known, **changes).lines()]
@@ -63,7 +64,8 @@ def test_after_an_update_on_another_machine_it_says_may(lines):
 def test_a_lost_host_names_the_refusal_and_then_the_loss(lines):
     (line,) = lines(n2={"lost": True})
     assert line.startswith(f"{WHAT} cannot move from n2")
-    assert "`limits.abandon: [n2/shop_data]`" in line
+    assert line.endswith("To restore a backup, run `metalswarm heal n2`")
+    assert "`limits.abandon: [n2/shop_data]`" in lines(n2={"lost": True}, backups="none")[0]
     assert lines(n2={"lost": True}, abandon=["n2/shop_data"]) == [f"{WHAT} on n2 WILL BE GIVEN UP (limits.abandon)"]
 
 
