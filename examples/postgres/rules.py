@@ -39,6 +39,7 @@ class Cluster:
     :ivar successors: replicas that confirm commits, and so can take over without a loss.
     :ivar last_primary: also if it is gone.
     :ivar identifier: of the database. It is None at first, and empty while a replica creates the database.
+    :ivar claim: version of that key, which tells one attempt from the next.
     """
 
     members: Mapping[str, Member] = field(default_factory=dict)
@@ -46,6 +47,7 @@ class Cluster:
     successors: frozenset[str] = frozenset()
     last_primary: str = ""
     identifier: str | None = None
+    claim: int = 0
 
 
 @dataclass(frozen=True)
@@ -169,7 +171,8 @@ class Judge:
     def _creation(self, cluster: Cluster) -> Verdict:
         """Patroni waits for ever if the replica that creates the database is interrupted."""
         is_idle = all((one.role, one.state) == ("uninitialized", "stopped") for one in cluster.members.values())
-        return Verdict(action=Action.CREATE_AGAIN if is_idle and self._lasted("nobody creates") >= GIVE_UP else None)
+        is_abandoned = is_idle and cluster.claim and self._lasted(f"nobody creates {cluster.claim}") >= GIVE_UP
+        return Verdict(action=Action.CREATE_AGAIN if is_abandoned else None)
 
     def _without_primary(self, seen: Seen) -> Verdict:
         cluster, lasted = seen.cluster, self._lasted("no primary")

@@ -86,6 +86,7 @@ def read_cluster() -> Cluster:
         successors=frozenset((sync.get("sync_standby") or "").split(",")),
         last_primary=sync.get("leader") or "",
         identifier=values.get("initialize"),
+        claim=next((one["ModifyIndex"] for one in entries if one["Key"] == f"{KEYS}initialize"), 0),
     )
 
 
@@ -144,13 +145,13 @@ class Watcher:
         while not self.stopping.wait(1):
             if primary != (primary := self._primary_address()):
                 self._primary.value, self._primary.silence = False, 0  # these were about its predecessor
-            verdict = judge.verdict(self._seen())
+            verdict = judge.verdict(seen := self._seen())
             self._was_healthy |= verdict.is_healthy
             publish(verdict)
             if condition != (condition := verdict.condition or verdict.decision) and condition:
                 print(f"watch: {condition}", file=sys.stderr)
             if verdict.action is Action.CREATE_AGAIN:
-                create_again()
+                create_again(seen.cluster.claim)
             elif verdict.action:
                 end_container(verdict)
             for probe in self._probes:
@@ -263,13 +264,11 @@ def publish(verdict: Verdict) -> None:
     partial.rename(VERDICT)
 
 
-def create_again() -> None:
-    """Withdraw the claim of a replica that has not finished the new database."""
+def create_again(claim: int) -> None:
+    """Withdraw the claim of a replica that has not finished the new database. A newer claim stays."""
+    print("watch: the first start was interrupted, and begins again", file=sys.stderr)
     with suppress(OSError, urllib3.exceptions.HTTPError):
-        for claim in consul("GET", f"kv/{KEYS}initialize"):
-            if not claim["Value"]:
-                print("watch: the first start was interrupted, and begins again", file=sys.stderr)
-                consul("DELETE", f"kv/{KEYS}initialize?cas={claim['ModifyIndex']}")
+        consul("DELETE", f"kv/{KEYS}initialize?cas={claim}")
 
 
 def end_container(verdict: Verdict) -> None:

@@ -115,9 +115,15 @@ def test_nobody_is_asked_while_the_last_primary_recovers() -> None:
 
 
 def test_a_first_start_begins_again_only_if_nobody_works_on_it() -> None:
-    idle = Cluster({"n1": EMPTY, "n2": EMPTY}, identifier="")
+    idle = Cluster({"n1": EMPTY, "n2": EMPTY}, identifier="", claim=5)
     busy = replace(idle, members={"n1": replace(EMPTY, state="initializing new cluster"), "n2": EMPTY})
     assert (actions(ON_REPLICA, cluster=idle), actions(ON_REPLICA, cluster=busy)) == ({Action.CREATE_AGAIN}, set())
+
+
+def test_the_next_attempt_gets_its_own_time_although_its_replica_still_looks_idle() -> None:
+    judge, idle = Judge(), Cluster({"n1": EMPTY, "n2": EMPTY}, identifier="")
+    found = [judge.verdict(replace(ON_REPLICA, cluster=replace(idle, claim=claim))) for claim in [5] * GIVE_UP + [6]]
+    assert [verdict.action for verdict in found[-2:]] == [Action.CREATE_AGAIN, None]
 
 
 def test_a_database_whose_copies_are_away_is_never_created_again() -> None:
