@@ -117,6 +117,10 @@ nav:
   - Development:
       - architecture.md
       - development/extending.md
+      - development/tests.md
+      - development/simulator.md
       - development/lab.md
       - development/faults.md
+      - development/manual.md
+      - development/releases.md
       - benchmarks.md

@@ -1,4 +1,4 @@
-"""Person who does literally what the screen says next. CONTRIBUTING.md has the rules for such advice.
+"""Person who does literally what the screen says next. docs/development/tests.md has the rules for it.
 
 The advice is the last `next:` of the output. Its first sentence is followed, up to a "; or": every command and every
 edit between backticks, in their order. Then the failed command runs again. Without a command or an edit, only a person
