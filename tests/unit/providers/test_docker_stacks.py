@@ -12,7 +12,7 @@ INPUTS = {"owner": OWNER, "cluster": "blue", "parent_id": "x", "stacks": {"shop"
 SERVICES = {"shop_web": "digest"}
 
 
-def test_services_are_awaited_after_a_power_cut_and_only_then(act, begin, told) -> None:
+def test_managers_are_awaited_after_a_power_cut_and_only_then(act, begin, told) -> None:
     begin()
     order: list[str] = []
     act("metalswarm.swarm.membership.gates.wait_formed").side_effect = lambda ctx, cluster: order.append("formed")
@@ -24,7 +24,10 @@ def test_services_are_awaited_after_a_power_cut_and_only_then(act, begin, told) 
 
     act("metalswarm.deployment.deploy.observe_services", ClusterError("no manager of blue answers"))
     silent = arriving(PROVIDER.read("x", outs).outs)
-    assert not PROVIDER.diff("x", silent, arriving(INPUTS)).changes, "managers that run may be cut off"
+    assert PROVIDER.diff("x", silent, arriving(INPUTS)).changes, "unread services must not pass for good ones"
+    order.clear()
+    PROVIDER.update("x", silent, arriving(INPUTS))
+    assert order == ["deployed"], "managers that run may be cut off, so they are not awaited"
 
     begin()
     act("metalswarm.machine.observe.is_off", True)
