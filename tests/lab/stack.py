@@ -337,7 +337,9 @@ class LabStack:
         """List files that everybody can read and journal lines, if they contain one of the patterns."""
         script = (
             "umask 077; p=$(mktemp); cat >$p; "
-            "find /etc /var /run /srv /opt /usr/local -xdev -type f -perm /o+r -size -4000k -print0 "
+            "find /etc /var /run /srv /opt /usr/local -xdev "
+            "-path /var/lib/consul ! -perm /o+rx -prune -o "  # Consul chooses the modes of its snapshots
+            "-type f -perm /o+r -size -4000k -print0 "
             "| xargs -0 -r grep -lsFf $p; journalctl -q --no-pager | grep -Ff $p; rm -f $p; true"
         )
         done = subprocess.run(

@@ -54,7 +54,7 @@ MODULES = (
     "metalswarm.swarm.managers",
     "metalswarm.swarm.record",
     "metalswarm.deployment.deploy",
-    "metalswarm.deployment.turn",
+    "metalswarm.locks",
     "metalswarm.deployment.drift",
     "metalswarm.volumes.inspecting.leftovers",
     "metalswarm.volumes.updating.update",

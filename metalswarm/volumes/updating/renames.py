@@ -111,7 +111,9 @@ class Renames:
 
     def _about_new_image(self, old: str, service: StackService, mount: Mount, volume: str) -> Iterator[Doubt]:
         """Yield a doubt about an open path. The old service may be removed before its successor's image is asked."""
-        if service.name != old and service.leaves_open(mount.target):
+        at_path = (other.mounts.get(absolute(mount.target)) for other in self._successors(old))
+        is_kept = any(new and new.source == mount.source for new in at_path)
+        if service.name != old and service.leaves_open(mount.target) and not is_kept:
             why = f"has the files of {mount.target}, where the image of the new service {service.name} may start empty"
             cure = (
                 f"mount {mount.source} at {mount.target} in service {service.key} of stack {service.stack}, "

@@ -91,6 +91,7 @@ def test_status_and_a_backup_name_the_cure_for_an_emptied_repository(host: Host,
 
     ssh = SimpleNamespace(access=SimpleNamespace(host="n1"), run=on_host, read=lambda _: None)
     monkeypatch.setattr(repositories, "connect_quietly", lambda *_: ssh)
+    monkeypatch.setattr(status, "connect_quietly", lambda *_: ssh)
     monkeypatch.setattr(status, "_gaps", lambda *_: [])
     wanted = document()
     wanted["clusters"]["blue"]["backup"] = {"volumes": {"to": f"rest:https://{PLACE}/"}}

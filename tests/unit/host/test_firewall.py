@@ -126,7 +126,7 @@ def test_ports_follow_the_role_of_a_host(tmp_path: Path) -> None:
     wanted = document()
     wanted["clusters"]["blue"]["swarm"]["data_path_port"] = 4790
     fleet = small_fleet(tmp_path, wanted)
-    everywhere = {"2376/tcp", "7946/tcp", "7946/udp", "4790/udp", "8301/tcp", "8301/udp"}
+    everywhere = {"2376/tcp", "7946/tcp", "7946/udp", "4790/udp", "8301/tcp", "8301/udp", "8477/tcp"}
     assert set(needed_ports(fleet, fleet.hosts["n2"])) == everywhere
     assert set(needed_ports(fleet, fleet.hosts["n1"])) >= everywhere | {"2377/tcp", "8300/tcp"}
     assert needed_ports(fleet, fleet.hosts["n3"]) == ()
