@@ -52,7 +52,6 @@ __all__ = [
     "backup_folder",
     "check_snapshot",
     "copy_raft",
-    "join_swarm",
     "put_raft",
     "put_snapshot",
     "raft_age",

@@ -8,7 +8,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from metalswarm.commands.cluster_backup.backup import LARGEST, BackupKind, Label, join_swarm, write_backup
+from metalswarm.commands.cluster_backup.backup import LARGEST, BackupKind, Label, write_backup
 from metalswarm.context import Context
 from metalswarm.errors import HostError
 from metalswarm.features.backups.history import History
@@ -85,7 +85,7 @@ def fetch_scheduled(ctx: Context, cluster: str, folder: Path, records: HostRecor
         taken = f"{datetime.fromtimestamp(state.taken, UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
         label = partial(Label, ctx.fleet.owner, cluster, host=state.host, taken=taken)
         write_backup(ctx, folder, label(BackupKind.CONSUL), state.consul)
-        write_backup(ctx, folder, label(BackupKind.SWARM, swarm=state.swarm), join_swarm(state.unlock_key, state.raft))
+        write_backup(ctx, folder, label(BackupKind.SWARM, swarm=state.swarm), state.raft)
 
 
 def _keepers_in_no_pool(history: History, records: HostRecords) -> dict[str, Ssh]:

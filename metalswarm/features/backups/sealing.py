@@ -25,14 +25,12 @@ class ClusterState:
     :ivar owner: `project/stack/cluster`.
     :ivar host: the manager that has taken it.
     :ivar taken: seconds since 1970.
-    :ivar unlock_key: empty without autolock.
     """
 
     owner: str
     host: str
     swarm: str
     taken: int
-    unlock_key: str = field(repr=False)
     consul: bytes = field(repr=False)
     raft: bytes = field(repr=False)
 
@@ -75,5 +73,4 @@ class StateKeys:
         with tarfile.open(fileobj=io.BytesIO(plain), mode="r:") as archive:
             files = {member.name: file.read() for member in archive if (file := archive.extractfile(member))}
         owner, host, swarm, taken = files["label"].decode().split()
-        key = files["unlock-key"].decode().strip()
-        return ClusterState(owner, host, swarm, int(taken), key, files["consul"], files["raft"])
+        return ClusterState(owner, host, swarm, int(taken), files["consul"], files["raft"])

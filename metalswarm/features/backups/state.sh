@@ -62,20 +62,16 @@ do_save_state() {
     return $status
 }
 
-# seal_state LABEL
+# seal_state LABEL. The key of autolock stays out, because this disk has all that opens the backup.
 do_seal_state() {
     mkdir plain sealed
     echo "$1" >plain/label
-    : >plain/unlock-key
-    if [ "$(docker info --format '{{.Swarm.Cluster.Spec.EncryptionConfig.AutoLockManagers}}')" = true ]; then
-        docker swarm unlock-key --quiet >plain/unlock-key
-    fi
     "${consul[0]}" snapshot save "${consul[@]:1}" "-token-file=$here/state.token" plain/consul >/dev/null
     # Raft marks an entry as committed on disk only with the next one. This one changes nothing.
     docker node update "$(docker info --format '{{.Swarm.NodeID}}')" >/dev/null
     copy_at_rest "$(docker info --format '{{.DockerRootDir}}')/swarm" plain/swarm
     tar -C plain -czf plain/raft swarm
-    tar -C plain -cf - label unlock-key consul raft |
+    tar -C plain -cf - label consul raft |
         openssl enc -aes-256-ctr -pbkdf2 -md sha256 -iter 1 -pass "file:$here/state.secret" -out sealed/content
     openssl dgst -sha256 -sign "$here/state.pem" -out sealed/signature sealed/content
 }

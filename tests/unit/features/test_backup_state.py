@@ -66,9 +66,12 @@ def test_the_leader_saves_the_state_once_and_a_worker_can_neither_read_nor_forge
     (offer,) = offers(leader)
     content, signature = sealed(leader, offer)
     state = choose_state([offer], leader.owner, lambda _: KEYS.open(content, signature))
-    assert (state.host, state.consul, state.unlock_key) == ("n1", b"kv", "SWMKEY-1-made-up")
+    assert (state.host, state.consul) == ("n1", b"kv")
     assert read_member(state.raft, "swarm/wal") == b"root key"
-    assert b"SWMKEY" not in content
+    decrypt = f"openssl enc -d -aes-256-ctr -pbkdf2 -md sha256 -iter 1 -pass file:{leader.root}/state.secret"
+    plain = subprocess.check_output(decrypt.split(), input=content)
+    assert (b"label" in content, b"label" in plain) == (False, True)
+    assert b"SWMKEY" not in plain, "a stolen manager's disk must not unlock the swarm"
     assert [path.name for path in (leader.root / "state/cluster").iterdir()] == [".backup"]
     assert KEYS.open(content[:-1] + bytes([content[-1] ^ 1]), signature) is None
     assert choose_state([offer._replace(taken=offer.taken + 1)], leader.owner, lambda _: state) is None
