@@ -199,7 +199,8 @@ class Judge:
     def _behind(self, seen: Seen) -> Verdict:
         """A primary answers, so it has every acknowledged commit, and this copy is not needed."""
         lasted = self._lasted(f"no progress after {self._steps[-1]}")
-        if seen.is_wal_gone and lasted >= GRACE:
+        # A starting server may still replay its own WAL, and shows progress only once for each file.
+        if seen.is_wal_gone and lasted >= (GRACE if seen.state == "running" else 3 * STUCK):
             return Verdict(condition="the primary no longer has the WAL for this replica", action=Action.COPY_AGAIN)
         if lasted < STUCK:
             return Verdict()

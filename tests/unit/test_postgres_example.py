@@ -135,3 +135,8 @@ def test_a_database_whose_copies_are_away_is_never_created_again() -> None:
 def test_a_replica_that_is_missing_from_the_dns_restarts_unless_the_quorum_is_lost() -> None:
     assert actions(ON_PRIMARY, is_in_dns=False) == {Action.RESTART}
     assert not actions(ON_PRIMARY, is_in_dns=False, consul_silence=GRACE)
+
+
+def test_a_replica_that_slowly_replays_its_own_wal_is_not_erased() -> None:
+    found = verdicts(3 * STUCK, ON_REPLICA, state="starting", was_healthy=False, is_wal_gone=True)
+    assert [verdict.action for verdict in found] == [None] * (3 * STUCK - 1) + [Action.COPY_AGAIN]
