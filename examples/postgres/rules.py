@@ -145,7 +145,9 @@ class Judge:
             condition = "this primary reaches no replica through the overlay network, so commits wait"
             return Verdict(seen.was_healthy, condition, action=action)
         if seen.login_error:
-            return self._after_grace(Verdict(seen.was_healthy, f"the application cannot connect: {seen.login_error}"))
+            # Only a healthy task gets connections, which other roles need, and so does the person who repairs this.
+            is_healthy = seen.was_healthy or self._lasted("no login") >= 2 * STUCK
+            return self._after_grace(Verdict(is_healthy, f"the application cannot connect: {seen.login_error}"))
         return Verdict(is_healthy=True)
 
     def _replica(self, seen: Seen) -> Verdict:

@@ -140,3 +140,9 @@ def test_a_replica_that_is_missing_from_the_dns_restarts_unless_the_quorum_is_lo
 def test_a_replica_that_slowly_replays_its_own_wal_is_not_erased() -> None:
     found = verdicts(3 * STUCK, ON_REPLICA, state="starting", was_healthy=False, is_wal_gone=True)
     assert [verdict.action for verdict in found] == [None] * (3 * STUCK - 1) + [Action.COPY_AGAIN]
+
+
+def test_a_new_primary_that_refuses_only_the_application_opens_to_other_roles() -> None:
+    found = verdicts(2 * STUCK, ON_PRIMARY, was_healthy=False, login_error="permission denied")
+    assert [verdict.is_healthy for verdict in found[-2:]] == [False, True]
+    assert "permission denied" in found[-1].condition
