@@ -58,16 +58,18 @@ require_second_copy() {
 }
 
 # The database is unfinished while its settings have the mark that initdb writes and `create` removes.
+# An edited post_bootstrap may leave that mark, so watch.py also marks data before it lets clients connect.
 # A copy from the primary gets its control file last, and initdb writes the settings before that file.
 is_unfinished() {
-    grep -qs "^$UNFINISHED" $DATA/postgresql*.conf ||
+    [ -x $DATA ] || return 1  # missing, or its files cannot be seen
+    { [ ! -e $DATA/was-healthy ] && grep -qs "^$UNFINISHED" $DATA/postgresql*.conf; } ||
         { [ ! -e $DATA/global/pg_control ] && { [ -e $DATA/backup_label ] || [ ! -s $DATA/postgresql.conf ]; }; }
 }
 
 # Patroni would wait for a person after an interrupted copy or first start. No client has written to such data.
 run() {
     rm -rf $DATA.discarded
-    if [ -e $DATA ] && is_unfinished; then
+    if is_unfinished; then
         echo "removing unfinished data" >&2
         mv $DATA $DATA.discarded
         rm -r $DATA.discarded

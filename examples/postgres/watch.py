@@ -31,6 +31,7 @@ from rules import GIVE_UP, GRACE, Action, Cluster, Judge, Member, Seen, Verdict
 NAME = os.environ["PATRONI_NAME"]
 ADDRESS = os.environ["PATRONI_POSTGRESQL_CONNECT_ADDRESS"].partition(":")[0]
 DATA = Path("/var/lib/postgresql/data/patroni")
+WAS_HEALTHY = DATA / "was-healthy"
 VERDICT = Path("/run/database/verdict")
 KEYS = f"{os.environ['CONSUL_KEY_PREFIX']}postgres/"
 _ENDING = Event()
@@ -146,7 +147,10 @@ class Watcher:
             if primary != (primary := self._primary_address()):
                 self._primary.value, self._primary.silence = False, 0  # these were about its predecessor
             verdict = judge.verdict(seen := self._seen())
-            self._was_healthy |= verdict.is_healthy
+            if verdict.is_healthy and not self._was_healthy:
+                self._was_healthy = True
+                with suppress(OSError):  # a full disk
+                    WAS_HEALTHY.touch()
             publish(verdict)
             if condition != (condition := verdict.condition or verdict.decision) and condition:
                 print(f"watch: {condition}", file=sys.stderr)

@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+import os
+import re
+import subprocess
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 import pytest
 
+from examples.postgres import rules
 from examples.postgres.rules import GIVE_UP, GRACE, STUCK, Action, Cluster, Judge, Member, Seen, Verdict
 
 PRIMARY, REPLICA = Member("a", "primary", "running"), Member("a", "replica", "running", 7)
@@ -146,3 +151,25 @@ def test_a_new_primary_that_refuses_only_the_application_opens_to_other_roles() 
     found = verdicts(2 * STUCK, ON_PRIMARY, was_healthy=False, login_error="permission denied")
     assert [verdict.is_healthy for verdict in found[-2:]] == [False, True]
     assert "permission denied" in found[-1].condition
+
+
+@pytest.mark.parametrize(
+    ("files", "mode", "is_removed"),
+    [
+        ("", 0o700, True),
+        ("postgresql.conf global/pg_control", 0o700, True),
+        ("postgresql.conf global/pg_control was-healthy", 0o700, False),
+        ("backup_label was-healthy", 0o700, True),
+        ("postgresql.conf global/pg_control was-healthy", 0o000, False),
+    ],
+    ids=["empty", "first start", "has served", "half a copy", "unreadable"],
+)
+def test_only_data_that_no_client_has_used_is_removed(tmp_path: Path, files: str, mode: int, is_removed: bool) -> None:
+    (tmp_path / "global").mkdir()
+    for name in files.split():
+        (tmp_path / name).write_text("database.unfinished = on\n")
+    tmp_path.chmod(mode)
+    (function,) = re.findall(r"(?ms)^is_unfinished.*?^}", Path(rules.__file__).with_name("database.sh").read_text())
+    without_privileges = ["setpriv", "--bounding-set=-all", "--inh-caps=-all"] if os.geteuid() == 0 else []
+    script = f"DATA={tmp_path} UNFINISHED=database.unfinished; {function}; is_unfinished"
+    assert subprocess.run([*without_privileges, "sh", "-c", script], check=False).returncode == int(not is_removed)
