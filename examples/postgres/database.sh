@@ -103,9 +103,10 @@ check_proxy() {
 
 # Patroni calls this with a connection string, after it has created a new database cluster. logins.py does the rest.
 create() {
+    LC_ALL=C pg_controldata $DATA | sed -n 's/^Database system identifier: *//p' >$DATA/first-identifier
     require_second_copy
     sed -i "/^$UNFINISHED/d" $DATA/postgresql*.conf*
-    sync $DATA/postgresql*.conf* $DATA
+    sync $DATA/first-identifier $DATA/postgresql*.conf* $DATA
     psql "$1" --command 'SELECT pg_reload_conf()'
 }
 

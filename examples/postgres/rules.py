@@ -49,6 +49,9 @@ class Cluster:
     identifier: str | None = None
     claim: int = 0
 
+    def is_other_than(self, identifier: str) -> bool:
+        return bool(identifier and self.identifier) and self.identifier != identifier
+
 
 @dataclass(frozen=True)
 class Seen:

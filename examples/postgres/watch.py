@@ -275,6 +275,15 @@ def create_again(claim: int) -> None:
         consul("DELETE", f"kv/{KEYS}initialize?cas={claim}")
 
 
+def set_unused_database_aside() -> None:
+    """Patroni refuses a new database that its host has not announced before the others have created their own."""
+    with suppress(OSError, urllib3.exceptions.HTTPError):
+        identifier = (DATA / "first-identifier").read_text().strip()
+        if not WAS_HEALTHY.exists() and read_cluster().is_other_than(identifier):
+            moved = DATA.rename(f"{DATA}.unused-{identifier}")
+            print(f"watch: another replica has created the database; this one's is now {moved}", file=sys.stderr)
+
+
 def end_container(verdict: Verdict) -> None:
     """Kill the server before its lock is released, so that there are never two primaries. Swarm starts a new task."""
     _ENDING.set()
@@ -304,6 +313,8 @@ def main() -> None:
         pass  # the first process must collect orphans
     if _ENDING.is_set():
         watching.join()
+    elif ended[1]:
+        set_unused_database_aside()
     os._exit(1 if ended[1] else 0)
 
 

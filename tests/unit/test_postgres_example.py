@@ -173,3 +173,8 @@ def test_only_data_that_no_client_has_used_is_removed(tmp_path: Path, files: str
     without_privileges = ["setpriv", "--bounding-set=-all", "--inh-caps=-all"] if os.geteuid() == 0 else []
     script = f"DATA={tmp_path} UNFINISHED=database.unfinished; {function}; is_unfinished"
     assert subprocess.run([*without_privileges, "sh", "-c", script], check=False).returncode == int(not is_removed)
+
+
+def test_only_a_finished_other_database_supersedes_a_new_one() -> None:
+    found = [Cluster(identifier=other).is_other_than("4711") for other in (None, "", "4711", "4712")]
+    assert (found, WHOLE.is_other_than("")) == ([False, False, False, True], False)
