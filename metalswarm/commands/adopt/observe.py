@@ -24,6 +24,7 @@ from metalswarm.features.https import files as https
 from metalswarm.features.images.host import kept_images
 from metalswarm.features.notify import tick as notify
 from metalswarm.features.private_network import files as private_network
+from metalswarm.features.private_network.wireguard import outer_addresses
 from metalswarm.host.archive import stamp_of
 from metalswarm.host.facts import Facts, observe_facts
 from metalswarm.host.marker import Marker, read_marker
@@ -317,15 +318,23 @@ def observe_swarm(ctx: Context, manager: Access) -> ClusterState:
     stacks = {each[NAMESPACE] for each in labels if each.get(OWNER_LABEL) == ctx.fleet.owner and NAMESPACE in each}
     ordered = sorted(view.nodes, key=lambda node: (node.role is not Role.MANAGER, node.name))
     nodes = {node.id: node for node in ordered}
-    hosts = in_parallel(lambda node_id: _look(ctx, manager, nodes[node_id], own=node_id == local.node), nodes)
+    outer = _behind_tunnels(ssh, _address(nodes[local.node]), manager.address)
+    hosts = in_parallel(lambda node_id: _look(ctx, manager, nodes[node_id], outer, own=node_id == local.node), nodes)
     return ClusterState(swarm, tuple(hosts.values()), frozenset(stacks))
 
 
-def _look(ctx: Context, manager: Access, node: Node, *, own: bool) -> HostState:
+def _behind_tunnels(ssh: Ssh, own: str, login: str) -> dict[str, str]:
+    """Return the hosts' own addresses by those in their private network, which are all that the swarm knows."""
+    if ssh.read(private_network.RULES) is None:
+        return {}
+    return {**outer_addresses(private_network.SCRIPT.ask(ssh, private_network.Installed, "observe")), own: login}
+
+
+def _look(ctx: Context, manager: Access, node: Node, outer: Mapping[str, str], *, own: bool) -> HostState:
     line = NodeState(
         id=node.id,
         name=node.name.partition(".")[0],
-        address=_address(node),
+        address=outer.get(_address(node), _address(node)),
         manager=node.role is Role.MANAGER,
         state=node.state,
         availability=node.availability,

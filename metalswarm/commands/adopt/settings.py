@@ -355,7 +355,8 @@ def adopted(state: ClusterState, spec: AdoptOptions) -> Adopted:
             f"clusters.{cluster}.managers: {len(managers)} managers are not allowed; promote or demote one by hand, "
             "then run `metalswarm adopt` again"
         )
-    if any(is_public(place) for host in inventory["hosts"].values() for place in _places(host)):
+    has_tunnels = any("private_network" in host.keys for host in state.hosts)
+    if not has_tunnels and any(is_public(place) for host in inventory["hosts"].values() for place in _places(host)):
         entry["private_network"] = False  # a running swarm cannot get one
     fleet["clusters"] = {cluster: entry | _unknown_part(state)}
     if UNKNOWN in str(fleet):

@@ -55,6 +55,11 @@ def compare(seed: bytes, spec: TunnelSpec, installed: Installed) -> Iterator[str
         yield "it has other keys for its peers"
 
 
+def outer_addresses(installed: Installed) -> dict[str, str]:
+    """Return the address in the inventory of each peer, by its address in the tunnel."""
+    return {peer.address: peer.outer for peer, _ in map(_parse_peer, installed.peer)}
+
+
 def _parse_peer(line: str) -> tuple[Peer, str]:
     host, key, allowed, endpoint = (*line.split(), "", "", "")[:4]
     return Peer(host, allowed.removesuffix("/32"), endpoint.rpartition(":")[0].strip("[]")), key

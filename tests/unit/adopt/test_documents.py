@@ -258,3 +258,17 @@ def test_the_files_of_a_host_show_its_settings() -> None:
     read = {path: text.encode() for path, text in files.items()}.get
     ssh = SimpleNamespace(read=read, read_all=lambda *paths: [*map(read, paths)])
     assert (observe._keys(ssh), observe.kept_images(ssh)) == ({"backup", "closed_ports"}, 10)
+
+
+def test_a_public_cluster_keeps_its_tunnels(tmp_path: Path) -> None:
+    state = ours_with(address="203.0.113.1", keys=frozenset({"private_network"}))
+    assert rebuilt(tmp_path, state)["clusters"]["blue"]["private_network"] == "<unknown to adopt>"
+
+
+def test_the_inventory_gets_no_address_of_a_tunnel(monkeypatch: pytest.MonkeyPatch) -> None:
+    files = observe.private_network
+    installed = files.Installed(True, peer=("n2 a2V5 198.18.0.2/32 203.0.113.2:51820",))
+    monkeypatch.setattr(files, "SCRIPT", SimpleNamespace(ask=lambda *_: installed))
+    found = observe._behind_tunnels(SimpleNamespace(read={files.RULES: b""}.get), "198.18.0.1", "203.0.113.1")
+    assert found == {"198.18.0.1": "203.0.113.1", "198.18.0.2": "203.0.113.2"}
+    assert observe._behind_tunnels(SimpleNamespace(read={}.get), "10.0.0.1", "203.0.113.1") == {}
