@@ -23,6 +23,8 @@ from metalswarm.features.floating import files as floating
 from metalswarm.features.https import files as https
 from metalswarm.features.images.host import kept_images
 from metalswarm.features.notify import tick as notify
+from metalswarm.features.one_writer import host as one_writer
+from metalswarm.features.one_writer.plan import State as WrapperState
 from metalswarm.features.private_network import files as private_network
 from metalswarm.features.private_network.wireguard import outer_addresses
 from metalswarm.host.archive import stamp_of
@@ -131,6 +133,7 @@ class HostState:
     :ivar foreign_consul: a Consul agent runs that Metalswarm did not install.
     :ivar keys: keys of the cluster's settings whose files are on the host.
     :ivar kept_images: `docker.keep_images`; None if no timer removes images.
+    :ivar has_defaults: it has the wrapper of runc, which came with the default backups.
     """
 
     node: NodeState
@@ -148,6 +151,7 @@ class HostState:
     manager: ContainerManagerState | None = None
     keys: frozenset[str] = frozenset()
     kept_images: int | None = None
+    has_defaults: bool = False
 
 
 @dataclass(frozen=True)
@@ -230,6 +234,7 @@ def see_host(ssh: Ssh, node: NodeState) -> HostState:
         manager=_manager(ssh),
         keys=_keys(ssh),
         kept_images=kept_images(ssh),
+        has_defaults=one_writer.read_state(ssh) in (WrapperState.INSTALLED, WrapperState.OUTDATED),
     )
 
 

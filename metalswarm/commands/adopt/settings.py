@@ -93,6 +93,15 @@ def _unknown_part(state: ClusterState) -> dict[str, Any]:
     return dict.fromkeys(sorted(filter(None, keys)), UNKNOWN) | ({"stacks": stacks} if stacks else {})
 
 
+def _without_backups(state: ClusterState, notes: list[str]) -> dict[str, Any]:
+    """Return the setting of a cluster that has turned its backups off. Earlier releases had none by default."""
+    looked = [host for host in state.hosts if not host.unreached]
+    if not looked or any("backup" in host.keys or not host.has_defaults for host in looked):
+        return {}
+    notes.append("backup.volumes: the hosts take no backups; remove `none` to get them every hour")
+    return {"backup": {"volumes": "none"}}
+
+
 def swarm_part(state: ClusterState, notes: list[str]) -> dict[str, Any]:
     """Return the fixed settings of the swarm and the API port, without defaults."""
     swarm, usual = state.swarm, SwarmSpec()
@@ -358,7 +367,7 @@ def adopted(state: ClusterState, spec: AdoptOptions) -> Adopted:
     has_tunnels = any("private_network" in host.keys for host in state.hosts)
     if not has_tunnels and any(is_public(place) for host in inventory["hosts"].values() for place in _places(host)):
         entry["private_network"] = False  # a running swarm cannot get one
-    fleet["clusters"] = {cluster: entry | _unknown_part(state)}
+    fleet["clusters"] = {cluster: entry | _unknown_part(state) | _without_backups(state, notes)}
     if UNKNOWN in str(fleet):
         fill_in.append(f"replace each {UNKNOWN} in the stack file by its former value. No update runs before that")
     fleet["pools"], own = pools_part(state, cluster, spec.known)

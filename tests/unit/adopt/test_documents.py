@@ -272,3 +272,16 @@ def test_the_inventory_gets_no_address_of_a_tunnel(monkeypatch: pytest.MonkeyPat
     found = observe._behind_tunnels(SimpleNamespace(read={files.RULES: b""}.get), "198.18.0.1", "203.0.113.1")
     assert found == {"198.18.0.1": "203.0.113.1", "198.18.0.2": "203.0.113.2"}
     assert observe._behind_tunnels(SimpleNamespace(read={}.get), "10.0.0.1", "203.0.113.1") == {}
+
+
+@pytest.mark.parametrize(
+    ("state", "backup"),
+    [
+        (ours_with(has_defaults=True), {"volumes": "none"}),
+        (ours_with(("shop",), has_defaults=True), {"volumes": "none"}),
+        (ours_with(has_defaults=True, keys=frozenset({"backup"})), "<unknown to adopt>"),
+        (ours_with(), None),
+    ],
+)
+def test_backups_that_were_turned_off_stay_off(tmp_path: Path, state: ClusterState, backup: object) -> None:
+    assert rebuilt(tmp_path, state)["clusters"]["blue"].get("backup") == backup
