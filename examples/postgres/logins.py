@@ -6,15 +6,17 @@ import os
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
+from typing import Any
 
 import psycopg2
 from psycopg2 import Error, sql
 from psycopg2.extensions import cursor, encrypt_password
 
-__all__ = ["Error", "ask", "change_admin_password", "log_in"]
+__all__ = ["SOCKET", "Error", "ask", "change_admin_password", "log_in"]
 
 ADMIN, ADMIN_PASSWORD = os.environ["PATRONI_SUPERUSER_USERNAME"], os.environ["PATRONI_SUPERUSER_PASSWORD"]
 APP, APP_PASSWORD, DATABASE = os.environ["DB_APP_USER"], os.environ["DB_APP_PASSWORD"], os.environ["DB_NAME"]
+SOCKET = "/tmp"  # noqa: S108
 _LAST_PASSWORD = Path("/var/lib/postgresql/data/last-password")
 
 
@@ -28,7 +30,7 @@ def _session(host: str, user: str = ADMIN, password: str = ADMIN_PASSWORD, name:
         yield connection.cursor()
 
 
-def ask(host: str, question: str, *values: str) -> bool:
+def ask(host: str, question: str, *values: str) -> Any:
     with _session(host) as session:
         session.execute(question, values)
         return session.fetchone()[0]
@@ -52,7 +54,7 @@ def log_in(host: str, *, prepare: bool) -> None:
 def _prepare() -> None:
     """The application's role comes last, so its login shows that a first start is complete."""
     app, database = sql.Identifier(APP), sql.Identifier(DATABASE)
-    with _session("/tmp") as session:  # noqa: S108
+    with _session(SOCKET) as session:
         session.execute("SELECT rolname FROM pg_roles")
         roles = {name for (name,) in session}
         if "replicator" not in roles:

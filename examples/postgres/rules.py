@@ -62,6 +62,7 @@ class Seen:
     :ivar was_healthy: in this container.
     :ivar login_error: why the application's role cannot connect to this primary.
     :ivar progress: changes whenever a copy or a recovery advances.
+    :ivar wal_silence: for how long this primary has tried to write its WAL, without finishing any write.
     """
 
     name: str
@@ -80,6 +81,7 @@ class Seen:
     postgres_silence: int = 0
     primary_silence: int = 0
     peers_silence: int = 0
+    wal_silence: int = 0
 
 
 @dataclass(frozen=True)
@@ -140,13 +142,16 @@ class Judge:
         return Verdict(condition="this replica is missing from the DNS", action=action) if lasted >= GRACE else None
 
     def _primary(self, seen: Seen) -> Verdict:
-        if seen.peers_silence >= GRACE:
+        silence, fault = max(
+            (seen.peers_silence, "reaches no replica through the overlay network"),
+            (seen.wal_silence, "cannot write its WAL to the disk"),
+        )
+        if silence >= GRACE:
             # The others can do better only if they are alive, can confirm each other's commits, and may take over.
             others = seen.cluster.members.keys() - {seen.name}
             can_take_over = seen.consul_silence < GRACE and len(others) > 1 and others & seen.cluster.successors
-            action = Action.RESTART if can_take_over and seen.peers_silence >= GIVE_UP else None
-            condition = "this primary reaches no replica through the overlay network, so commits wait"
-            return Verdict(seen.was_healthy, condition, action=action)
+            action = Action.RESTART if can_take_over and silence >= GIVE_UP else None
+            return Verdict(seen.was_healthy, f"this primary {fault}, so commits wait", action=action)
         if seen.login_error:
             # Only a healthy task gets connections, which other roles need, and so does the person who repairs this.
             is_healthy = seen.was_healthy or self._lasted("no login") >= 2 * STUCK

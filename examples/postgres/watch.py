@@ -36,6 +36,8 @@ VERDICT = Path("/run/database/verdict")
 KEYS = f"{os.environ['CONSUL_KEY_PREFIX']}postgres/"
 _ENDING = Event()
 _SSL_REQUEST = struct.pack("!II", 8, 80877103)
+_STALLED_AT = """SELECT CASE WHEN count(*) > 0 THEN pg_current_wal_flush_lsn()::text ELSE '' END FROM pg_stat_activity
+    WHERE wait_event_type IN ('IO', 'LWLock') AND wait_event ~* '^wal(init)?(write|sync)$'"""
 _CONSUL = urllib3.PoolManager(
     ca_certs=os.environ["PATRONI_CONSUL_CACERT"],
     headers={"X-Consul-Token": os.environ["PATRONI_CONSUL_TOKEN"]},
@@ -134,6 +136,7 @@ class Watcher:
         self._forks = Probe(self._see_a_new_backend, set[int]())
         self._primary = Probe(self._ask_primary, False)
         self._peers = Probe(self._reach_a_peer, None)
+        self._wal = Probe(self._see_the_wal_advance, "")
         self._dns = Probe(self._is_in_dns, True)
         self._login = Probe(self._log_in, None)
         self._progress = Probe(self._measure_progress, "")
@@ -183,6 +186,7 @@ class Watcher:
             else min(self._postgres.silence, self._forks.silence),
             primary_silence=self._primary.silence,
             peers_silence=self._peers.silence,
+            wal_silence=self._wal.silence,
         )
 
     def _primary_address(self) -> str | None:
@@ -224,6 +228,16 @@ class Watcher:
         peers = [member.address for name, member in self._consul.value.members.items() if name != NAME]
         if self._patroni.value.get("is_primary") and peers and not any(map(is_reachable, peers)):
             raise TimeoutError
+
+    def _see_the_wal_advance(self) -> str:
+        """With a disk that hangs, connections and cached reads still work. A busy disk finishes some writes."""
+        position = ""
+        if self._patroni.value.get("is_primary"):
+            with suppress(logins.Error):
+                position = logins.ask(logins.SOCKET, _STALLED_AT)
+        if position and position == self._wal.value:
+            raise TimeoutError
+        return position
 
     def _is_in_dns(self) -> bool:
         try:

@@ -19,7 +19,15 @@ pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
 COVERS = ("examples/postgres", "metalswarm/deployment/documents.py")
 
 
-def test_a_power_cut_while_the_database_is_created(pulumi_bin: Path) -> None:
+@pytest.mark.parametrize(
+    ("file", "returns_late"),
+    [
+        pytest.param("postmaster.opts", False, id="unfinished"),
+        pytest.param("first-identifier", True, id="superseded", marks=pytest.mark.job("superseded")),
+    ],
+)
+def test_a_power_cut_while_the_database_is_created(pulumi_bin: Path, file: str, returns_late: bool) -> None:
+    """:param returns_late: the host stays off until the others have created a database of their own."""
     with small_lab(hosts=3, system=System.DEBIAN_12) as lab:
         site = SmallSite(LabStack(lab.spec.directory / "stack", pulumi_bin, lab))
         site.describe()
@@ -28,8 +36,9 @@ def test_a_power_cut_while_the_database_is_created(pulumi_bin: Path) -> None:
         site.edit("postgres/compose.yaml", "check-proxy],", "check-proxy], start_interval: 2s,")
         update = RunningUp(site.stack)
         try:
-            with power_cut(await_creator(site, "postmaster.opts")):
-                pass
+            with power_cut(creator := await_creator(site, file)):
+                if returns_late:
+                    site.await_other_primary(creator.name)
             assert update.ends_within(900), "".join(update.output)
         finally:
             update.end()

@@ -81,6 +81,36 @@ def test_a_primary_that_hangs_gives_way(site: SmallSite, writes: Writes, fault: 
 
 
 @pytest.mark.job("hung")
+def test_a_primary_whose_wal_hangs_gives_way(site: SmallSite, writes: Writes) -> None:
+    primary = site.primary()
+    good = containers(site, others(primary))
+    hang_the_wal(site, primary)
+    assert ask_directly(site, primary, "SELECT 1") == "1"
+    site.await_other_primary(primary)
+    writes.await_more()
+    assert containers(site, others(primary)) == good
+
+
+def hang_the_wal(site: SmallSite, primary: str) -> None:
+    """Freeze a session that has the WAL's lock, as a disk that hangs does. With `commit_delay`, it mostly has it."""
+    commits = "DO $$ BEGIN LOOP PERFORM pg_logical_emit_message(false, $x$x$x$, $x$x$x$, true); END LOOP; END $$"
+    settings = "-c commit_delay=100000 -c commit_siblings=0"
+    run = f"docker exec --detach -e PGOPTIONS='{settings}' {site.container} psql --host /tmp -c '{commits}'"
+    site.stack.ssh(primary, run)
+    session = "SELECT pid FROM pg_stat_activity WHERE query LIKE 'DO $$ BEGIN LOOP PERFORM%'"
+    wait_for("the session runs", lambda: bool(ask_directly(site, primary, session)))
+    kill = f"docker exec {site.container} sh -c 'kill -%s {ask_directly(site, primary, session)}'"
+    position = "SELECT pg_current_wal_flush_lsn()"
+
+    def stands_still() -> bool:
+        site.stack.ssh(primary, f"{kill % 'CONT'}; {kill % 'STOP'}")
+        before, _, after = ask_directly(site, primary, position, "SELECT 1 FROM pg_sleep(3)", position).split()
+        return before == after
+
+    wait_for("the WAL stands still", stands_still, seconds=60)
+
+
+@pytest.mark.job("hung")
 def test_a_busy_primary_with_all_connections_in_use_stays(site: SmallSite, writes: Writes) -> None:
     primary, before = site.primary(), containers(site, [*HOSTS])
     end = time.time() + 70

@@ -39,7 +39,7 @@ def test_a_working_database_states_nothing() -> None:
     assert {*verdicts(HOURS, ON_PRIMARY), *verdicts(HOURS, ON_REPLICA, streams=True)} == {Verdict(is_healthy=True)}
 
 
-@pytest.mark.parametrize("silence", ["postgres_silence", "patroni_silence", "peers_silence"])
+@pytest.mark.parametrize("silence", ["postgres_silence", "patroni_silence", "peers_silence", "wal_silence"])
 def test_a_primary_that_serves_nobody_says_so_and_then_gives_way(silence: str) -> None:
     (early,), (late,) = (verdicts(1, ON_PRIMARY, **{silence: rounds}) for rounds in (GRACE, GIVE_UP))
     assert (bool(early.condition), early.action, late.action) == (True, None, Action.RESTART)
@@ -54,8 +54,9 @@ def test_a_primary_that_serves_nobody_says_so_and_then_gives_way(silence: str) -
     ],
     ids=["one replica", "no successor", "no Consul"],
 )
-def test_an_isolated_primary_stays_if_the_others_could_not_do_better(changes: dict[str, Any]) -> None:
-    assert not actions(ON_PRIMARY, peers_silence=HOURS, **changes)
+@pytest.mark.parametrize("silence", ["peers_silence", "wal_silence"])
+def test_a_primary_stays_if_the_others_could_not_do_better(silence: str, changes: dict[str, Any]) -> None:
+    assert not actions(ON_PRIMARY, **{silence: HOURS}, **changes)
 
 
 def test_a_full_primary_reports_the_error_and_stays_a_healthy_copy() -> None:
