@@ -38,7 +38,6 @@ from metalswarm.deployment.stopped import blames_version, retry_command
 from metalswarm.deployment.turn import Turn
 from metalswarm.deployment.verify import failed_updates
 from metalswarm.errors import Cancelled, ClusterError, MetalError, PlanRefused
-from metalswarm.swarm.health.state import Health
 from metalswarm.swarm.health.tasks import find_ailing
 from metalswarm.swarm.managers import ReachableManagers, any_manager, open_manager
 from metalswarm.swarm.network.mtu import detected_mtu
@@ -249,7 +248,7 @@ def observe_services(ctx: Context, cluster: str, stacks: Collection[str]) -> Obs
         services = api.services()
         in_stacks = [service for service in services if labels_of(service).get(NAMESPACE) in stacks]
         ailing = find_ailing(ctx, api, read_tasks(api, [*map(id_of, in_stacks)]))
-        faults = {one.name: UNLISTED_TASK for one in ailing if one.health is Health.UNLISTED and not one.obstacle}
+        faults = {one.name: UNLISTED_TASK for one in ailing if one.needs_restart and not one.obstacle}
         faults |= dict.fromkeys(closed_services(ctx, cluster, api, in_stacks), CLOSED_PORT)
         faults |= dict.fromkeys(failed_updates(api, services), FAILED_UPDATE)
     digests = digest_services(services, stacks, ctx.credentials.seed())

@@ -84,3 +84,15 @@ def test_the_release_of_another_stack_only_warns_of_it(user):
     assert not outcome.errors
     assert tasks(user) == before
     assert UNLISTED in "\n".join(outcome.warnings)
+
+
+def test_the_last_replica_is_not_restarted_and_no_advice_says_so(start):
+    user = start("small")
+    user.succeeds("remove-stack a; replicated node.labels.tier == web; up; minimum 2; up; die n2; die n3")
+    unlist(user)
+    before = tasks(user)["n4"]
+    advice = " ".join(problem.next_step for problem in user.simulation.status().stacks[0].problems())
+    assert ("may have the only current data" in advice, "restarts that task" in advice) == (True, False)
+
+    user.simulation.up(refresh=True)
+    assert tasks(user)["n4"] == before

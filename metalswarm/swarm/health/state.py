@@ -28,6 +28,10 @@ class Health(StrEnum):
     AWAY = "is out of service with its host"
 
 
+USABLE = (Health.HEALTHY, Health.FAILING, Health.UNLISTED)
+"""States of a replica that has passed a health check, and still runs."""
+
+
 def task_in(container: _Entry) -> str:
     """Return the ID of a listed container's task; empty for a container outside services."""
     return str((container.get("Labels") or {}).get(TASK_LABEL, ""))

@@ -9,11 +9,12 @@ from typing import Any
 
 from metalswarm.advice import UP, Problem
 from metalswarm.cluster.scheduled_job import schedule_of
+from metalswarm.compose.services.min_replicas import minimum_in
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import Cancelled, MetalError
 from metalswarm.swarm.health.containers import WorkingTasks, find_container, open_engine, read_health
-from metalswarm.swarm.health.state import Health, restart_obstacle
+from metalswarm.swarm.health.state import USABLE, Health, restart_obstacle
 from metalswarm.swarm.tasks.forced_update import replace_tasks
 from metalswarm.swarm.tasks.listing import read_candidates, read_tasks
 from metalswarm.swarm.tasks.placement import NodeCandidate, Task, place_of
@@ -34,12 +35,14 @@ class Ailing:
     """A task that Swarm calls running, but whose container is starting or is missing from Swarm's DNS.
 
     :ivar service: as the API lists it.
+    :ivar is_last: no other replica of a service with a minimum works, so only a person may restart this one.
     """
 
     task: Task
     service: _Entry
     host: str
     health: Health
+    is_last: bool = False
 
     @property
     def name(self) -> str:
@@ -50,11 +53,20 @@ class Ailing:
         return str((self.service.get("UpdateStatus") or {}).get("State") or "")
 
     @property
+    def needs_restart(self) -> bool:
+        return self.health is Health.UNLISTED and not self.is_last
+
+    @property
     def obstacle(self) -> str:
         return restart_obstacle(self.service)
 
     @property
     def cure(self) -> str:
+        if self.is_last:
+            return (
+                f"bring back a host with another replica of {self.name}. Until then, the replica on {self.host} may "
+                'have the only current data; see "Repair a replica" in the manual'
+            )
         return f"{self.obstacle}, and {UP}" if self.obstacle else f"{UP}: it restarts that task of {self.name}"
 
     def __str__(self) -> str:
@@ -78,13 +90,21 @@ def find_ailing(
     silent.update(asked[task] for task, health in answers.items() if health is Health.UNKNOWN)
     suspects = [task for task in unseen if answers.get(task.id) in (Health.STARTING, Health.UNLISTED)]
     services = _read_serving(manager, suspects)
+    usable = services.keys() - {task.id for task in unseen if answers.get(task.id) not in USABLE}
+
+    def is_last(task: Task) -> bool:
+        rivals = (other for other in usable if services[other]["ID"] == task.service and other != task.id)
+        return bool(minimum_in(services[task.id]["Spec"].get("Labels") or {})) and not any(rivals)
+
     return [
-        Ailing(task, services[task.id], asked[task.id], answers[task.id]) for task in suspects if task.id in services
+        Ailing(task, services[task.id], asked[task.id], answers[task.id], is_last(task))
+        for task in suspects
+        if task.id in services
     ]
 
 
 def _read_serving(manager: DockerApi, tasks: Collection[Task]) -> dict[str, _Entry]:
-    """Return the service of each task that is still meant to serve, by the task's ID.
+    """Return the service of each of these tasks and their siblings that is still meant to serve, by the task's ID.
 
     A task also leaves the DNS when it begins to stop, which may have happened since the caller has read it.
     """
@@ -149,7 +169,7 @@ class TaskHealth:
 
     def restart_unlisted(self, manager: DockerApi, waiting: Iterable[Ailing]) -> None:
         for ailing in waiting:
-            if ailing.health is Health.UNLISTED:
+            if ailing.needs_restart:
                 self._restart(manager, ailing)
 
     def supervise(self, manager: DockerApi, tasks: Sequence[Task]) -> list[Task]:

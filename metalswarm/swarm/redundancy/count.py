@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from metalswarm.compose.services.min_replicas import healthy_replicas
 from metalswarm.swarm.health.checkup import Checkup, look_into, stated_cure
-from metalswarm.swarm.health.state import Health
+from metalswarm.swarm.health.state import USABLE, Health
 from metalswarm.swarm.tasks.placement import NodeCandidate, Service, Task, fits, place_of
 from metalswarm.swarm.tasks.service_state import ATTEMPTS, Phase, ServiceState
 
@@ -17,7 +17,6 @@ _UNDER_WAY = ("assigned", "accepted", "preparing", "ready", "starting")
 
 MAY_WORK = (Health.HEALTHY, Health.UNKNOWN, Health.FAILING)
 """States of a replica that must not be stopped as a broken one. One failed check may be a passing fault."""
-_USABLE = (Health.HEALTHY, Health.FAILING, Health.UNLISTED)
 
 
 @dataclass(frozen=True)
@@ -49,8 +48,8 @@ class Redundancy:
 
     def is_last(self, host: str) -> bool:
         """Return True if no other host has a replica that is as good, so that no advice may stop or erase this one."""
-        rivals = self.hosts(*_USABLE, without=host)
-        if host in self.hosts(*_USABLE):
+        rivals = self.hosts(*USABLE, without=host)
+        if host in self.hosts(*USABLE):
             return not rivals
         return host in self.hosts(Health.STARTING) and not (rivals or self.hosts(Health.STARTING, without=host))
 
@@ -61,7 +60,8 @@ class Redundancy:
     @property
     def under_way(self) -> frozenset[str]:
         """The hosts whose replica is starting, or is about to be restarted because it is missing from the DNS."""
-        return self.hosts(Health.STARTING, *([Health.UNLISTED] if self.can_restart else []))
+        restarting = {host for host in self.hosts(Health.UNLISTED) if self.can_restart and not self.is_last(host)}
+        return self.hosts(Health.STARTING) | restarting
 
     def is_catching_up(self, changing: Collection[str] = ()) -> bool:
         """Return True if more replicas may become healthy without anybody's help.
