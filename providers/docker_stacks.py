@@ -82,7 +82,7 @@ class DockerStacksProvider(HostResource):
 
         def note_release(stack: str, digests: Mapping[str, str]) -> None:
             nonlocal record
-            record = record.with_release(stack, digests, props)
+            record = record.with_release(stack, digests, props).with_databases({stack: plans[stack]})
 
         def note_failure(stack: str, services: Collection[str]) -> None:
             nonlocal record

@@ -10,6 +10,7 @@ from typing import Any
 from metalswarm.cluster.diff import BEGUN
 from metalswarm.compose.consul import CONSUL
 from metalswarm.compose.previews.changes import Plans, StacksUpdate
+from metalswarm.compose.previews.first_start import databases_in
 from metalswarm.compose.previews.image_data import with_image_data
 from metalswarm.compose.services.image_volumes import Names
 
@@ -64,6 +65,7 @@ class Record:
     :ivar failed: the version of each service that has failed since the last release of its stack.
     :ivar has_tokens: see :class:`Scope`.
     :ivar image_volumes: those that the services have; None if no update has looked for them.
+    :ivar databases: digests of the passwords in each stack's last release that succeeded.
     """
 
     stacks: Mapping[str, str]
@@ -80,6 +82,7 @@ class Record:
     failed: Mapping[str, str] = field(default_factory=dict)
     has_tokens: bool = False
     image_volumes: Names | None = None
+    databases: _Props = field(default_factory=dict)
 
     @classmethod
     def of(cls, outputs: _Props, killed: _Props | None = None, retried: frozenset[str] = frozenset()) -> Record:
@@ -102,6 +105,7 @@ class Record:
             tried=frozenset([*outputs.get("tried", ()), *services_in(plans)]) if failed else None,
             has_tokens=bool(outputs.get("has_tokens") or with_consul_in(plans)),
             image_volumes=outputs.get("image_volumes"),
+            databases=outputs.get("databases") or {},
         )
         stopped = outputs.get("stopped") or {}
         if killed is not None:
@@ -213,6 +217,11 @@ class Record:
             failed={name: version for name, version in self.failed.items() if stack_of(name, known) != stack},
         )
 
+    def with_databases(self, plans: Plans) -> Record:
+        """Return the record with the passwords of these stacks, which have been released."""
+        others = {stack: own for stack, own in self.databases.items() if stack not in plans}
+        return replace(self, databases=others | databases_in(plans, self.image_volumes or {}))
+
     def outputs(self) -> dict[str, Any]:
         """Return the outputs of an update that does not finish. Pulumi then keeps none of the new inputs."""
         plans = dict(self.plans)
@@ -229,6 +238,7 @@ class Record:
             "tried": sorted(self.tried or ()),
             "stopped": dict(self.stopped),
             **({"failed": dict(self.failed)} if self.failed else {}),
+            **({"databases": dict(self.databases)} if self.databases else {}),
             **({"has_tokens": True} if self.has_tokens else {}),
             **({} if self.image_volumes is None else {"image_volumes": dict(self.image_volumes)}),
         }

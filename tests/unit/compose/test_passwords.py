@@ -8,6 +8,7 @@ import re
 import pytest
 
 from metalswarm.compose.previews.first_start import LOGIN_FILES, databases_in, ignored_passwords
+from metalswarm.deployment.record import Record
 from metalswarm.deployment.refusals import LastStacks
 from metalswarm.errors import PlanRefused, SettingsError
 from tests.unit.compose.projects import SEED, prepare
@@ -78,6 +79,15 @@ def test_a_last_update_without_the_docker_command_hides_no_new_password(plan, va
     stored.refuse_passwords(now, [consent(last, now)])
     stored.refuse_passwords(plan(**values, other="b"), ())
     stored.refuse_passwords(plan(**values | edit, mount="fresh:/data"), ())
+
+
+def test_nor_does_a_failed_update_without_the_docker_command(plan):
+    last, now = plan(), plan(password="b")
+    released = Record.of({}).with_databases(last).outputs()
+    failed = Record.of(released).with_databases({"other": {}}).outputs()
+    with pytest.raises(PlanRefused, match="would ignore its new password"):
+        LastStacks("blue", failed, failed).refuse_passwords(now, ())
+    assert Record.of(failed).with_databases(now).databases == databases_in(now, {})
 
 
 def test_other_changes_need_no_consent(plan):
