@@ -30,6 +30,8 @@ def revoke_exposed(store: Store, domains: Sequence[str], *, at_once: bool = Fals
                 _end(store, exposed)
             except HttpsError as error:
                 attempt = Attempt(now, last.failures + 1, error=str(error))
+            except Exception as error:  # must not stop the renewals. Its text may have a secret
+                attempt = Attempt(now, last.failures + 1, error=f"it has failed with {type(error).__name__}")
             store.save(records.name("revocation", exposed.digest), asdict(attempt))
 
 
