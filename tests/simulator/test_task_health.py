@@ -2,6 +2,7 @@
 
 import pytest
 
+from metalswarm.swarm.health import tasks as health
 from tests.simulator import test_guards
 from tests.simulator.replicated import SERVICE, healthy_hosts
 from tests.simulator.swarm import Swarm
@@ -38,8 +39,8 @@ def tasks(user):
     return {host.name: one.task for host, one in user.world.containers(SERVICE)}
 
 
-def unlist(user):
-    user.world.hosts["n4"].containers[tasks(user)["n4"]].is_listed = False
+def unlist(user, host="n4"):
+    user.world.hosts[host].containers[tasks(user)[host]].is_listed = False
 
 
 def test_a_release_restarts_the_task(user, election):
@@ -96,3 +97,20 @@ def test_the_last_replica_is_not_restarted_and_no_advice_says_so(start):
 
     user.simulation.up(refresh=True)
     assert tasks(user)["n4"] == before
+
+
+def test_replicas_that_are_all_outside_the_dns_never_stop_together(start, monkeypatch):
+    user = start("small")
+    user.succeeds("remove-stack a; replicated node.labels.tier == web; up; minimum 2; up")
+    for host in WORKERS:
+        unlist(user, host)
+    left, stop = [], health._stop_container
+
+    def stop_and_count(*arguments):
+        has_stopped = stop(*arguments)
+        left.append(len(tasks(user)))
+        return has_stopped
+
+    monkeypatch.setattr(health, "_stop_container", stop_and_count)
+    user.succeeds("up refresh")
+    assert (len(left), min(left) > 0, healthy_hosts(user.world)) == (3, True, WORKERS)

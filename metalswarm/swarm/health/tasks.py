@@ -64,8 +64,8 @@ class Ailing:
     def cure(self) -> str:
         if self.is_last:
             return (
-                f"bring back a host with another replica of {self.name}. Until then, the replica on {self.host} may "
-                'have the only current data; see "Repair a replica" in the manual'
+                f"find out why no other replica of {self.name} works. The one on {self.host} may have the only "
+                'current data; see "Repair a replica" in the manual'
             )
         return f"{self.obstacle}, and {UP}" if self.obstacle else f"{UP}: it restarts that task of {self.name}"
 
@@ -94,7 +94,7 @@ def find_ailing(
 
     def is_last(task: Task) -> bool:
         rivals = (other for other in usable if services[other]["ID"] == task.service and other != task.id)
-        return bool(minimum_in(services[task.id]["Spec"].get("Labels") or {})) and not any(rivals)
+        return _has_minimum(services[task.id]) and not any(rivals)
 
     return [
         Ailing(task, services[task.id], asked[task.id], answers[task.id], is_last(task))
@@ -128,6 +128,10 @@ def describe_unlisted(ailing: Iterable[Ailing]) -> dict[str, Problem]:
 
 def _is_meant_to_run(task: Task) -> bool:
     return task.state == task.wanted == "running"
+
+
+def _has_minimum(service: _Entry) -> bool:
+    return bool(minimum_in(service["Spec"].get("Labels") or {}))
 
 
 def _may_answer(node: NodeCandidate, silent: Collection[str]) -> bool:
@@ -168,9 +172,13 @@ class TaskHealth:
         return waiting
 
     def restart_unlisted(self, manager: DockerApi, waiting: Iterable[Ailing]) -> None:
+        """Restart only one replica of a service with a minimum, because the next one may then be its last."""
+        shortened = set()
         for ailing in waiting:
-            if ailing.needs_restart:
+            if ailing.needs_restart and ailing.name not in shortened:
                 self._restart(manager, ailing)
+                if ailing.task.id in self._handled and _has_minimum(ailing.service):
+                    shortened.add(ailing.name)
 
     def supervise(self, manager: DockerApi, tasks: Sequence[Task]) -> list[Task]:
         """Restart the tasks outside the DNS. Return all tasks, with the state `starting` if they do not work yet."""
