@@ -12,11 +12,11 @@ import psycopg2
 from psycopg2 import Error, sql
 from psycopg2.extensions import cursor, encrypt_password
 
-__all__ = ["SOCKET", "Error", "ask", "change_admin_password", "log_in"]
+__all__ = ["Error", "ask", "change_admin_password", "keep_asking", "log_in"]
 
 ADMIN, ADMIN_PASSWORD = os.environ["PATRONI_SUPERUSER_USERNAME"], os.environ["PATRONI_SUPERUSER_PASSWORD"]
 APP, APP_PASSWORD, DATABASE = os.environ["DB_APP_USER"], os.environ["DB_APP_PASSWORD"], os.environ["DB_NAME"]
-SOCKET = "/tmp"  # noqa: S108
+_SOCKET = "/tmp"  # noqa: S108
 _LAST_PASSWORD = Path("/var/lib/postgresql/data/last-password")
 
 
@@ -30,10 +30,18 @@ def _session(host: str, user: str = ADMIN, password: str = ADMIN_PASSWORD, name:
         yield connection.cursor()
 
 
-def ask(host: str, question: str, *values: str) -> Any:
+def ask(host: str, question: str, *values: str) -> bool:
     with _session(host) as session:
         session.execute(question, values)
         return session.fetchone()[0]
+
+
+def keep_asking(question: str) -> Iterator[Any]:
+    """Ask this replica again and again, on one connection."""
+    with _session(_SOCKET) as session:
+        while True:
+            session.execute(question)
+            yield session.fetchone()[0]
 
 
 def log_in(host: str, *, prepare: bool) -> None:
@@ -54,7 +62,7 @@ def log_in(host: str, *, prepare: bool) -> None:
 def _prepare() -> None:
     """The application's role comes last, so its login shows that a first start is complete."""
     app, database = sql.Identifier(APP), sql.Identifier(DATABASE)
-    with _session(SOCKET) as session:
+    with _session(_SOCKET) as session:
         session.execute("SELECT rolname FROM pg_roles")
         roles = {name for (name,) in session}
         if "replicator" not in roles:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import deque
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
@@ -14,6 +15,8 @@ GIVE_UP = 25
 """Longer than Patroni's `ttl`, after which dead members are gone. Shorter than the TCP timeouts in compose.yaml, after
 which the primary strikes its replicas from the list of its successors."""
 STUCK = 60
+_BROKEN_LOGIN = re.compile("no answer|timeout expired|Input/output error")
+"""Errors of a server that cannot read its disk. One that is full, or refuses a password, says so."""
 
 
 class Action(Enum):
@@ -63,6 +66,8 @@ class Seen:
     :ivar login_error: why the application's role cannot connect to this primary.
     :ivar progress: changes whenever a copy or a recovery advances.
     :ivar wal_silence: for how long this primary has tried to write its WAL, without finishing any write.
+    :ivar commit_silence: for how long commits have waited for replicas that stream, but confirm nothing.
+    :ivar has_backlog: this replica has received much more WAL than it has replayed.
     """
 
     name: str
@@ -71,6 +76,7 @@ class Seen:
     is_primary: bool = False
     streams: bool = False
     has_caught_up: bool = False
+    has_backlog: bool = False
     was_healthy: bool = False
     is_in_dns: bool = True
     is_wal_gone: bool = False
@@ -82,6 +88,7 @@ class Seen:
     primary_silence: int = 0
     peers_silence: int = 0
     wal_silence: int = 0
+    commit_silence: int = 0
 
 
 @dataclass(frozen=True)
@@ -99,6 +106,13 @@ class Verdict:
         lines = {key: getattr(self, key) for key in ("condition", "decision", "next", "progress")}
         stated = "".join(f"metalswarm.{key}: {text}\n" for key, text in lines.items() if text)
         return stated + ("healthy\n" if self.is_healthy else "not healthy\n")
+
+
+def _giving_way(seen: Seen) -> Action | None:
+    """The others can do better only if they are alive, can confirm each other's commits, and may take over."""
+    others = seen.cluster.members.keys() - {seen.name}
+    can_take_over = seen.consul_silence < GRACE and len(others) > 1 and others & seen.cluster.successors
+    return Action.RESTART if can_take_over else None
 
 
 class Judge:
@@ -147,20 +161,29 @@ class Judge:
             (seen.wal_silence, "cannot write its WAL to the disk"),
         )
         if silence >= GRACE:
-            # The others can do better only if they are alive, can confirm each other's commits, and may take over.
-            others = seen.cluster.members.keys() - {seen.name}
-            can_take_over = seen.consul_silence < GRACE and len(others) > 1 and others & seen.cluster.successors
-            action = Action.RESTART if can_take_over and silence >= GIVE_UP else None
+            action = _giving_way(seen) if silence >= GIVE_UP else None
             return Verdict(seen.was_healthy, f"this primary {fault}, so commits wait", action=action)
         if seen.login_error:
             # Only a healthy task gets connections, which other roles need, and so does the person who repairs this.
             is_healthy = seen.was_healthy or self._lasted("no login") >= 2 * STUCK
-            return self._after_grace(Verdict(is_healthy, f"the application cannot connect: {seen.login_error}"))
+            condition = f"the application cannot connect: {seen.login_error}"
+            action = _giving_way(seen) if self._serves_nobody(seen) else None
+            return self._after_grace(Verdict(is_healthy, condition, action=action))
+        if seen.commit_silence >= GRACE:
+            return Verdict(True, "no replica confirms the commits of this primary, so they wait")
         return Verdict(is_healthy=True)
+
+    def _serves_nobody(self, seen: Seen) -> bool:
+        """Logins also time out under load, but then the WAL grows."""
+        own = seen.cluster.members.get(seen.name)
+        if not (own and _BROKEN_LOGIN.search(seen.login_error)):
+            return False
+        return self._lasted(f"no login at {own.position}") >= 2 * STUCK
 
     def _replica(self, seen: Seen) -> Verdict:
         cluster, has_consul = seen.cluster, seen.consul_silence < GRACE
-        if seen.streams and seen.primary_silence < GRACE:
+        is_stuck = seen.has_backlog and self._lasted(f"no replay after {seen.progress}") >= STUCK
+        if seen.streams and seen.primary_silence < GRACE and not is_stuck:
             if not seen.was_healthy:
                 return Verdict(is_healthy=seen.has_caught_up)
             if seen.name in cluster.successors or not has_consul or self._lasted("no successor") < GIVE_UP:
@@ -188,8 +211,9 @@ class Judge:
         cluster, lasted = seen.cluster, self._lasted("no primary")
         copies = {name: one for name, one in cluster.members.items() if one.role != "uninitialized"}
         waiting = self._after_grace(Verdict(condition="the database has no primary"))
-        # The last primary takes over by itself, once it has recovered from its crash.
-        if lasted < (10 * STUCK if cluster.last_primary in copies else GIVE_UP) or seen.name not in cluster.members:
+        # The last primary, or a second replica, ends this without a loss, once it has recovered from its crash.
+        may_return = any(name == cluster.last_primary or one.state != "running" for name, one in copies.items())
+        if lasted < (10 * STUCK if may_return else GIVE_UP) or seen.name not in cluster.members:
             return waiting
         if not copies:
             return Verdict(

@@ -36,8 +36,11 @@ VERDICT = Path("/run/database/verdict")
 KEYS = f"{os.environ['CONSUL_KEY_PREFIX']}postgres/"
 _ENDING = Event()
 _SSL_REQUEST = struct.pack("!II", 8, 80877103)
-_STALLED_AT = """SELECT CASE WHEN count(*) > 0 THEN pg_current_wal_flush_lsn()::text ELSE '' END FROM pg_stat_activity
+# Each gives a position in the WAL, if a session waits for it to advance.
+_WRITTEN = """SELECT max(pg_current_wal_flush_lsn()) FROM pg_stat_activity
     WHERE wait_event_type IN ('IO', 'LWLock') AND wait_event ~* '^wal(init)?(write|sync)$'"""
+_CONFIRMED = """SELECT max(flush_lsn) FROM pg_stat_replication
+    WHERE sync_state <> 'async' AND EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep')"""
 _CONSUL = urllib3.PoolManager(
     ca_certs=os.environ["PATRONI_CONSUL_CACERT"],
     headers={"X-Consul-Token": os.environ["PATRONI_CONSUL_TOKEN"]},
@@ -66,6 +69,26 @@ class Probe[T]:
             except Exception:  # an odd answer, which all replicas may get at once, must not end them
                 traceback.print_exc()
             time.sleep(2)
+
+
+class Advance:
+    """A question that gets no answer while a position on the primary stands still. Under load, it moves slowly.
+
+    It keeps its connection, because waiting commits soon take all others.
+    """
+
+    def __init__(self, question: str, is_primary: Callable[[], bool]) -> None:
+        self._question, self._is_primary = question, is_primary
+        self._answers, self._position = logins.keep_asking(question), None
+
+    def __call__(self) -> None:
+        before, self._position = self._position, None
+        try:
+            self._position = next(self._answers) if self._is_primary() else None
+        except logins.Error:
+            self._answers = logins.keep_asking(self._question)
+        if self._position and self._position == before:
+            raise TimeoutError
 
 
 def consul(method: str, path: str) -> Any:
@@ -136,7 +159,8 @@ class Watcher:
         self._forks = Probe(self._see_a_new_backend, set[int]())
         self._primary = Probe(self._ask_primary, False)
         self._peers = Probe(self._reach_a_peer, None)
-        self._wal = Probe(self._see_the_wal_advance, "")
+        self._wal = Probe(Advance(_WRITTEN, self._is_primary), None)
+        self._commits = Probe(Advance(_CONFIRMED, self._is_primary), None)
         self._dns = Probe(self._is_in_dns, True)
         self._login = Probe(self._log_in, None)
         self._progress = Probe(self._measure_progress, "")
@@ -167,13 +191,15 @@ class Watcher:
 
     def _seen(self) -> Seen:
         status, login = self._patroni.value, self._login
+        received, replayed = (status.get("xlog", {}).get(f"{key}_location") or 0 for key in ("received", "replayed"))
         return Seen(
             name=NAME,
             cluster=self._consul.value,
             state=status.get("state", ""),
-            is_primary=status.get("is_primary", False),
+            is_primary=self._is_primary(),
             streams=status.get("replication_state") == "streaming",
             has_caught_up=status.get("has_caught_up", False),
+            has_backlog=received - replayed > 2**20,
             was_healthy=self._was_healthy,
             is_in_dns=self._dns.value,
             is_wal_gone=self._primary.value,
@@ -187,7 +213,11 @@ class Watcher:
             primary_silence=self._primary.silence,
             peers_silence=self._peers.silence,
             wal_silence=self._wal.silence,
+            commit_silence=self._commits.silence,
         )
+
+    def _is_primary(self) -> bool:
+        return self._patroni.value.get("is_primary", False)
 
     def _primary_address(self) -> str | None:
         cluster = self._consul.value
@@ -226,18 +256,8 @@ class Watcher:
 
     def _reach_a_peer(self) -> None:
         peers = [member.address for name, member in self._consul.value.members.items() if name != NAME]
-        if self._patroni.value.get("is_primary") and peers and not any(map(is_reachable, peers)):
+        if self._is_primary() and peers and not any(map(is_reachable, peers)):
             raise TimeoutError
-
-    def _see_the_wal_advance(self) -> str:
-        """With a disk that hangs, connections and cached reads still work. A busy disk finishes some writes."""
-        position = ""
-        if self._patroni.value.get("is_primary"):
-            with suppress(logins.Error):
-                position = logins.ask(logins.SOCKET, _STALLED_AT)
-        if position and position == self._wal.value:
-            raise TimeoutError
-        return position
 
     def _is_in_dns(self) -> bool:
         try:
@@ -251,7 +271,7 @@ class Watcher:
     def _log_in(self) -> str | None:
         """Return the error of the application's login, if this is the primary. A new primary prepares that login."""
         logins.change_admin_password(ADDRESS, self._primary_address())
-        if not self._patroni.value.get("is_primary"):
+        if not self._is_primary():
             self._has_logged_in = False
             return None
         try:

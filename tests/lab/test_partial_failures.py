@@ -6,6 +6,7 @@ import re
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 
 import pytest
 
@@ -172,6 +173,28 @@ def test_a_replica_whose_wal_is_gone_gets_a_new_copy(site: SmallSite) -> None:
     site.await_whole()
     assert site.stack.ssh(replica, f"ls {old_copy} || true") == ""
     assert site.primary() == primary
+
+
+@pytest.mark.job("repairs")
+def test_commits_that_wait_for_connected_replicas_are_reported(site: SmallSite, writes: Writes) -> None:
+    primary = site.primary()
+    with ExitStack() as frozen:
+        for host in others(primary):
+            frozen.enter_context(faults.hung_wal_receiver(site.stack.lab.host(host)))
+        red_status(site, "no replica confirms the commits")
+    writes.await_more()
+    assert site.primary() == primary
+
+
+@pytest.mark.job("repairs")
+@pytest.mark.usefixtures("writes")
+def test_a_replica_that_streams_but_replays_nothing_is_restarted(site: SmallSite) -> None:
+    primary = site.primary()
+    replica = others(primary)[0]
+    stuck = containers(site, [replica])
+    ask_directly(site, replica, "SELECT pg_wal_replay_pause()")
+    ask_directly(site, primary, "SELECT pg_logical_emit_message(true, '', repeat('x', 4000000))")
+    wait_for("the replica is replaced", lambda: containers(site, [replica]) != stuck, seconds=240, interval=2)
 
 
 @pytest.mark.job("repairs")

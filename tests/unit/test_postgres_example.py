@@ -179,3 +179,29 @@ def test_only_data_that_no_client_has_used_is_removed(tmp_path: Path, files: str
 def test_only_a_finished_other_database_supersedes_a_new_one() -> None:
     found = [Cluster(identifier=other).is_other_than("4711") for other in (None, "", "4711", "4712")]
     assert (found, WHOLE.is_other_than("")) == ([False, False, False, True], False)
+
+
+@pytest.mark.parametrize("error", ["no answer", "timeout expired", "could not read block 0: Input/output error"])
+def test_a_primary_that_completes_no_login_gives_way_unless_it_commits(error: str) -> None:
+    assert [one.action for one in verdicts(2 * STUCK, ON_PRIMARY, login_error=error)[-2:]] == [None, Action.RESTART]
+    assert not actions(ON_PRIMARY, login_error=error, cluster=replace(WHOLE, successors=frozenset()))
+    judge = Judge()
+    for position in range(HOURS):
+        busy = replace(WHOLE, members={**WHOLE.members, "n1": replace(PRIMARY, position=position // STUCK)})
+        assert not judge.verdict(replace(ON_PRIMARY, login_error=error, cluster=busy)).action
+
+
+def test_commits_that_no_replica_confirms_are_reported() -> None:
+    assert "no replica confirms" in verdicts(1, ON_PRIMARY, commit_silence=GRACE)[0].condition
+    assert not actions(ON_PRIMARY, commit_silence=HOURS)
+
+
+def test_a_replica_that_streams_must_also_replay() -> None:
+    lagging, judge = replace(ON_REPLICA, streams=True, has_backlog=True), Judge()
+    assert (verdicts(STUCK, lagging)[-1].is_healthy, actions(lagging)) == (False, {Action.RESTART})
+    assert all(judge.verdict(replace(lagging, progress=str(step // GRACE))).is_healthy for step in range(HOURS))
+
+
+def test_nobody_is_asked_to_give_up_commits_while_another_copy_recovers() -> None:
+    cluster = without_primary(n2=REPLICA, n3=replace(REPLICA, state="starting", position=0))
+    assert [bool(one.decision) for one in verdicts(10 * STUCK, ON_REPLICA, cluster=cluster)[-2:]] == [False, True]
