@@ -323,7 +323,8 @@ def observe_swarm(ctx: Context, manager: Access) -> ClusterState:
     stacks = {each[NAMESPACE] for each in labels if each.get(OWNER_LABEL) == ctx.fleet.owner and NAMESPACE in each}
     ordered = sorted(view.nodes, key=lambda node: (node.role is not Role.MANAGER, node.name))
     nodes = {node.id: node for node in ordered}
-    outer = _behind_tunnels(ssh, _address(nodes[local.node]), manager.address)
+    (own,) = (node for node in ordered if node.id == local.node)
+    outer = _behind_tunnels(ssh, _address(own), manager.address)
     hosts = in_parallel(lambda node_id: _look(ctx, manager, nodes[node_id], outer, own=node_id == local.node), nodes)
     return ClusterState(swarm, tuple(hosts.values()), frozenset(stacks))
 
