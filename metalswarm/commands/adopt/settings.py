@@ -364,8 +364,7 @@ def adopted(state: ClusterState, spec: AdoptOptions) -> Adopted:
             f"clusters.{cluster}.managers: {len(managers)} managers are not allowed; promote or demote one by hand, "
             "then run `metalswarm adopt` again"
         )
-    has_tunnels = any("private_network" in host.keys for host in state.hosts)
-    if not has_tunnels and any(is_public(place) for host in inventory["hosts"].values() for place in _places(host)):
+    if _is_public_without_tunnels(state, inventory):
         entry["private_network"] = False  # a running swarm cannot get one
     fleet["clusters"] = {cluster: entry | _unknown_part(state) | _without_backups(state, notes)}
     if UNKNOWN in str(fleet):
@@ -383,6 +382,11 @@ def _typed(spec: AdoptOptions, address: str, *commands: str) -> str:
     through = f"-J {jump['user']}@{with_port(jump['address'], jump['port'])} " if jump else ""
     root = "" if spec.user == "root" else "sudo "
     return f"`ssh {port}{through}{spec.user}@{address} {shlex.quote(' && '.join(root + each for each in commands))}`"
+
+
+def _is_public_without_tunnels(state: ClusterState, inventory: Mapping[str, Any]) -> bool:
+    has_tunnels = any("private_network" in host.keys for host in state.hosts)
+    return not has_tunnels and any(is_public(place) for host in inventory["hosts"].values() for place in _places(host))
 
 
 def _places(host: Mapping[str, Any]) -> list[str]:
