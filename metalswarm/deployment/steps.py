@@ -28,6 +28,7 @@ from metalswarm.deployment.prefetch import images_before_deployment
 from metalswarm.deployment.record import Scope
 from metalswarm.deployment.relabelling import await_labels
 from metalswarm.deployment.release import Progress, Release
+from metalswarm.deployment.solo import Floor, soloists
 from metalswarm.deployment.threads import side_by_side
 from metalswarm.deployment.turn import Turn
 from metalswarm.deployment.verify import REMOVED, await_rollbacks, await_running_job, failed_updates, wrong_versions
@@ -76,6 +77,7 @@ class Steps:
     gate: Callable[[Context], Gate]
     digests: dict[str, str] = field(default_factory=dict)
     errors: list[MetalError] = field(default_factory=list)
+    floor: Floor = field(default_factory=Floor)
     _intact: set[str] = field(default_factory=set)
 
     def run(self, plan: StackPlan) -> None:
@@ -200,6 +202,7 @@ class _StackSteps:
             release.note_failures(self._company.given_up)
         finally:
             release.is_over = True
+            self._steps.floor.leave(release.name)
             self._steps.turn.leave(release.name)
         self._tell("released" if release.has_succeeded else f"failed: {release.reason}")
 
@@ -263,9 +266,11 @@ class _StackSteps:
         """Deploy the next stage, and wait for the jobs or services that the stage after it needs."""
         release = self._release
         self._await_stacks(self._awaited_stack)
+        self._take_floor(alone=False)
         if not self._passes_guards():
             return
-        stage = release.stages[0]
+        stage, solo = release.stages[0], soloists(release, self._steps.before, self._steps.scope.restarts)
+        self._take_floor(alone=bool(solo))
         scheduled = [entry for entry in self._steps.before if name_of(entry) in stage.services]
         # The stage takes another turn if a run has begun meanwhile, or if it had to remove services first.
         while release.stages and release.stages[0] is stage:
@@ -274,7 +279,18 @@ class _StackSteps:
             removed, self._removed = self._removed, StackPlan()
             finish_removals(self._ctx, self._cluster, self._managers, removed)
         if release.continues:
-            self._await(stage.awaited, self._unchanged)
+            self._await(stage.awaited | solo, self._unchanged)
+
+    def _take_floor(self, *, alone: bool) -> None:
+        """The stack keeps it until its next stage, or until it ends or waits for another stack."""
+        steps, name = self._steps, self._release.name
+
+        def obstacle() -> str:
+            if (other := steps.floor.take(name, alone=alone)) and self._release.deployed:
+                steps.turn.give_way(name)  # the other stack may wait for a host that needs the turn
+            return other
+
+        self._await_stacks(obstacle)
 
     def _passes_guards(self) -> bool:
         """Return True when the next stage may be deployed. A guard may put some of its services off to a later one."""
@@ -444,9 +460,16 @@ class _StackSteps:
     def _await_stacks(self, obstacle: Callable[[], str]) -> None:
         """Wait while `obstacle` names a stack. Each step of that stack has a deadline of its own."""
         ctx = self._ctx
+
+        def is_free() -> bool | Pending:
+            if not (stack := obstacle()):
+                return True
+            self._steps.floor.leave(self._release.name)
+            return Pending.awaiting(stack)
+
         wait_until(
             "it needs no other stack",
-            lambda: Pending.awaiting(stack) if (stack := obstacle()) else True,
+            is_free,
             deadline=ctx.run.deadline(timeout(ctx, self._cluster) + 2 * ctx.fleet.deadlines.job),
             next_step="run `pulumi up` again, which continues",
         )
