@@ -192,9 +192,9 @@ def test_a_replica_that_streams_but_replays_nothing_is_restarted(site: SmallSite
     primary = site.primary()
     replica = others(primary)[0]
     stuck = containers(site, [replica])
-    ask_directly(site, replica, "SELECT pg_wal_replay_pause()")
-    ask_directly(site, primary, "SELECT pg_logical_emit_message(true, '', repeat('x', 4000000))")
-    wait_for("the replica is replaced", lambda: containers(site, [replica]) != stuck, seconds=240, interval=2)
+    with faults.hung_replay(site.stack.lab.host(replica)):
+        ask_directly(site, primary, "SELECT pg_logical_emit_message(true, '', repeat('x', 4000000))")
+        wait_for("the replica is replaced", lambda: containers(site, [replica]) != stuck, seconds=240, interval=2)
 
 
 @pytest.mark.job("repairs")
