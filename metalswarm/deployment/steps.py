@@ -282,7 +282,7 @@ class _StackSteps:
             self._await(stage.awaited | solo, self._unchanged)
 
     def _take_floor(self, *, alone: bool) -> None:
-        """The stack keeps it until its next stage, or until it ends or waits for another stack."""
+        """Take the floor until the next stage, or until this stack ends or waits for another."""
         steps, name = self._steps, self._release.name
 
         def obstacle() -> str:

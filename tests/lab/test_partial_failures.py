@@ -175,7 +175,7 @@ def test_a_replica_whose_wal_is_gone_gets_a_new_copy(site: SmallSite) -> None:
     assert site.primary() == primary
 
 
-@pytest.mark.job("repairs")
+@pytest.mark.job("stalls")
 def test_commits_that_wait_for_connected_replicas_are_reported(site: SmallSite, writes: Writes) -> None:
     primary = site.primary()
     with ExitStack() as frozen:
@@ -186,7 +186,7 @@ def test_commits_that_wait_for_connected_replicas_are_reported(site: SmallSite, 
     assert site.primary() == primary
 
 
-@pytest.mark.job("repairs")
+@pytest.mark.job("stalls")
 @pytest.mark.usefixtures("writes")
 def test_a_replica_that_streams_but_replays_nothing_is_restarted(site: SmallSite) -> None:
     primary = site.primary()
