@@ -43,9 +43,10 @@ class Observation:
                 self.await_service(*senders)
             began = time.monotonic()
             yield
-            sites.await_whole()
+            sites.await_tasks()
             self.await_service(*senders)
             pauses = {name: client.longest_pause(began) for name, client in self._clients.items()}
+        sites.await_whole()  # beside the clients, `status` can overload two cores, which would count as a pause
         for name, client in self._clients.items():
             say(f"  {name}: {len(client.acknowledged)} requests have succeeded, and {len(client.failed)} have failed")
         bound, replicated = (Damage(pauses[name], self._lost(name), self._commands[name]) for name in DATABASES)

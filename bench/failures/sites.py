@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 import shutil
 import ssl
@@ -20,6 +21,7 @@ from tests.lab.floating import add_floating
 from tests.lab.labs import ssh
 from tests.lab.replicated.site import HOSTS, ReplicatedDatabase, container_of
 from tests.lab.stand_ins import ensure_stand_in
+from tests.waiting import wait_for
 
 BOUND, REPLICATED = DATABASES = ("bound", "replicated")
 """The names of the Docker stacks."""
@@ -126,6 +128,17 @@ class TwoSites(ReplicatedDatabase):
         client = f"docker run --rm --network container:{container_of(f'{BOUND}_db')} -e PGPASSWORD={password}"
         self.stack.ssh(self.home(), f"{client} {image} psql -h 127.0.0.1 -c {shlex.quote(_ACCOUNT)}")
         self.database(f"psql -c {shlex.quote(_ACCOUNT)}")
+
+    def await_tasks(self) -> None:
+        """Wait until the database has three copies, and each service has all its tasks."""
+
+        def are_running() -> bool:
+            counts = self.stack.ssh("n1", "docker service ls --format '{{.Replicas}}'", check=False)
+            pairs = re.findall(r"^(\d+)/(\d+)$", counts, re.MULTILINE)  # jobs have more words
+            return bool(pairs) and all(running == wanted for running, wanted in pairs)
+
+        self.await_copies()
+        wait_for("all tasks run", are_running, seconds=600, interval=3)
 
     def home(self) -> str:
         """Return the host of the bound database."""
