@@ -16,6 +16,7 @@ from metalswarm.commands.containers.one_off_plan import (
     abandoned,
     choose_node,
     command_of,
+    furthest,
     one_off_spec,
     variables_of,
     written_data,
@@ -64,7 +65,8 @@ def _await_container(ctx: Context, cluster: str, name: str) -> Container:
         containers = listing.containers(*(service for service in listing.services if service["Spec"]["Name"] == name))
         if not containers:
             return Pending("no task yet")
-        container, task = containers[0], containers[0].task
+        container = furthest(containers)
+        task = container.task
         if not container.is_current:
             seen = task.message or task.state
             raise ClusterError("the container did not start", host=container.host, seen=seen, next_step=next_step)

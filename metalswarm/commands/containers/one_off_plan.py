@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from pathlib import PurePosixPath
 from typing import Any
 
-from metalswarm.commands.containers.listing import Listing
+from metalswarm.commands.containers.listing import Container, Listing
 from metalswarm.compose.services.volumes import is_system_path
 from metalswarm.deployment.objects import Entry, name_of, networks_of
 from metalswarm.errors import ClusterError, InputError
@@ -168,3 +168,11 @@ def abandoned(listing: Listing) -> list[Entry]:
 def _container(service: Entry) -> Entry:
     container: Entry = service["Spec"]["TaskTemplate"]["ContainerSpec"]
     return container
+
+
+def furthest(containers: Sequence[Container]) -> Container:
+    """Return the task that runs, or may still run. A bound volume admits only one of Swarm's duplicates.
+
+    Source: moby/moby#53632: after changes of the leader, a job can get several tasks.
+    """
+    return max(containers, key=lambda one: (one.is_current, one.task.state == "running"))
