@@ -20,6 +20,7 @@ from lab.faults.rules import Action, ActiveFaults, Rule
 from lab.redfish.http import make_certificate
 from lab.redfish.responder import Responder as RedfishResponder
 from metalswarm.cli.main import app
+from metalswarm.commands.doctor import bmc as doctor_bmc
 from metalswarm.commands.status import hardware
 from metalswarm.errors import InputError, SettingsError
 from metalswarm.project import locks
@@ -81,6 +82,7 @@ def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, request: pytest.Fix
     monkeypatch.setattr(Stack, "state", lambda self: {})
     monkeypatch.setattr(Stack, "config", lambda self: made.config())
     monkeypatch.setattr(locks, "is_held_by_killed_run", lambda folder, name: False)
+    monkeypatch.setattr(doctor_bmc, "SLOW_LOGIN", 600.0)  # a busy machine must add no finding
     before = signal.getsignal(signal.SIGINT)
     yield made
     signal.signal(signal.SIGINT, before)
@@ -149,7 +151,7 @@ def test_doctor_names_the_server_with_other_firmware(project: Project) -> None:
     project.fault("n3", "firmware-outdated")
     done = run("metalswarm doctor --json")
     found = {name: host["findings"] for name, host in json.loads(done.stdout)["hosts"].items() if host["findings"]}
-    assert (done.exit_code, list(found)) == (1, ["n3"])
+    assert (done.exit_code, list(found)) == (1, ["n3"]), found
     is_ipmi = isinstance(project.bmcs["n3"], Responder)
     assert [each["code"] for each in found["n3"]] == (["bmc-version"] if is_ipmi else ["bios-version", "bmc-version"])
     assert found["n3"][-1]["what"].endswith(f"{'9.08' if is_ipmi else '1.2.3'} on n1, n2, n4")
