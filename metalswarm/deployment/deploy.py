@@ -33,6 +33,7 @@ from metalswarm.deployment.paused import diagnosed, version_of
 from metalswarm.deployment.plan import StackPlan, plan_stacks
 from metalswarm.deployment.record import Scope
 from metalswarm.deployment.release import Release, plan_releases
+from metalswarm.deployment.stack_steps import release_stacks
 from metalswarm.deployment.steps import Step, Steps
 from metalswarm.deployment.stopped import blames_version, retry_command
 from metalswarm.deployment.turn import Turn
@@ -108,7 +109,7 @@ def deploy_stacks(
     with_consul = ctx.fleet.clusters[cluster].stacks_with_consul
     before = {**before, **{stack: partial(prepare_consul, stack=stack) for stack in with_consul}}
     steps = Steps(ctx, cluster, managers, releases, documents, services, scope, turn, supply, before, warn, gate)
-    steps.run(plan)
+    release_stacks(steps, plan)
 
     # 3. Record which stacks have succeeded, and which versions have failed.
     stopped = [release for release in releases if _stays_stopped(release, scope)]

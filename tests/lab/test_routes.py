@@ -14,7 +14,7 @@ from tests.lab.stack import LabStack
 from tests.lab.stand_ins import offer_images
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("metalswarm/features/https", "metalswarm/deployment/steps.py")
+COVERS = ("metalswarm/features/https", "metalswarm/deployment/steps.py", "metalswarm/deployment/stack_steps.py")
 
 GATEWAY_BRIDGE = "--subnet 172.29.0.0/16 --opt com.docker.network.bridge.name=docker_gwbridge docker_gwbridge"
 

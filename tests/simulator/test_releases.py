@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from metalswarm.deployment import drift, steps
+from metalswarm.deployment import drift, stack_steps
 from metalswarm.masking import keep_secrets
 from metalswarm.providers.docker_engine import DockerEngineProvider
 from metalswarm.providers.swarm_node import SwarmNodeProvider
@@ -128,7 +128,7 @@ def test_a_job_with_an_image_set_by_hand_is_restored(user: User) -> None:
 
 
 def test_an_update_fails_if_docker_keeps_another_image(user: User, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(steps, "forget_hand_image", lambda *given: None)
+    monkeypatch.setattr(stack_steps, "forget_hand_image", lambda *given: None)
     assert "site_web: has the image app:hotfix, but its file says app:1" in user.fails("hotfix; up refresh; status")
 
 
