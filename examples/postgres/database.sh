@@ -6,6 +6,7 @@ set -euo pipefail
 READY=/tmp/was-ready
 DATA=/var/lib/postgresql/data/patroni
 VERDICT=/run/database/verdict
+PASSED=/run/database/passed
 UNFINISHED=database.unfinished
 NEWLINE='
 '
@@ -78,13 +79,13 @@ run() {
     exec python3 /etc/database/watch.py
 }
 
-# watch.py writes its verdict each second.
+# watch.py writes its verdict each second. Swarm adds the task to its DNS only when this check has passed.
 check() {
     [ -e $VERDICT ] || fail "this replica has not started yet"
     [ -n "$(find $VERDICT -newermt '-30 seconds')" ] || fail "metalswarm.condition: watch.py has stopped"
     verdict=$(cat $VERDICT)
     echo "$verdict"
-    [ "${verdict##*"$NEWLINE"}" = healthy ]
+    [ "${verdict##*"$NEWLINE"}" = healthy ] && touch $PASSED
 }
 
 # A proxy gets connections once it has reached the primary. It stays while there is none, unless it hangs itself.

@@ -63,6 +63,7 @@ class Seen:
     :ivar cluster: as Consul has last told it.
     :ivar state: of PostgreSQL, according to Patroni.
     :ivar was_healthy: in this container.
+    :ivar has_passed_check: Docker has fetched a healthy verdict, which may be minutes later.
     :ivar login_error: why the application's role cannot connect to this primary.
     :ivar progress: changes whenever a copy or a recovery advances.
     :ivar wal_silence: for how long this primary has tried to write its WAL, without finishing any write.
@@ -78,6 +79,7 @@ class Seen:
     has_caught_up: bool = False
     has_backlog: bool = False
     was_healthy: bool = False
+    has_passed_check: bool = False
     is_in_dns: bool = True
     is_wal_gone: bool = False
     login_error: str = ""
@@ -128,7 +130,7 @@ class Judge:
         if seen.progress not in self._steps:  # a server that keeps crashing goes in circles
             self._steps.append(seen.progress)
         verdict = self._hung(seen) or (self._primary(seen) if seen.is_primary else self._replica(seen))
-        if verdict.is_healthy and seen.was_healthy and not seen.is_in_dns:
+        if verdict.is_healthy and seen.has_passed_check and not seen.is_in_dns:
             verdict = self._missing_from_dns(seen) or verdict
         return verdict if verdict.is_healthy else replace(verdict, progress=self._steps[-1])
 

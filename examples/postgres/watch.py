@@ -33,6 +33,7 @@ ADDRESS = os.environ["PATRONI_POSTGRESQL_CONNECT_ADDRESS"].partition(":")[0]
 DATA = Path("/var/lib/postgresql/data/patroni")
 WAS_HEALTHY = DATA / "was-healthy"
 VERDICT = Path("/run/database/verdict")
+PASSED = Path("/run/database/passed")
 KEYS = f"{os.environ['CONSUL_KEY_PREFIX']}postgres/"
 _ENDING = Event()
 _SSL_REQUEST = struct.pack("!II", 8, 80877103)
@@ -201,6 +202,7 @@ class Watcher:
             has_caught_up=status.get("has_caught_up", False),
             has_backlog=received - replayed > 2**20,
             was_healthy=self._was_healthy,
+            has_passed_check=PASSED.exists(),
             is_in_dns=self._dns.value,
             is_wal_gone=self._primary.value,
             login_error="no answer" if login.value is None or login.silence >= GRACE else login.value,

@@ -139,8 +139,21 @@ def test_a_database_whose_copies_are_away_is_never_created_again() -> None:
 
 
 def test_a_replica_that_is_missing_from_the_dns_restarts_unless_the_quorum_is_lost() -> None:
-    assert actions(ON_PRIMARY, is_in_dns=False) == {Action.RESTART}
-    assert not actions(ON_PRIMARY, is_in_dns=False, consul_silence=GRACE)
+    assert actions(ON_PRIMARY, has_passed_check=True, is_in_dns=False) == {Action.RESTART}
+    assert not actions(ON_PRIMARY, has_passed_check=True, is_in_dns=False, consul_silence=GRACE)
+
+
+def test_a_replica_stays_healthy_until_a_slow_check_has_put_it_into_the_dns() -> None:
+    assert {*verdicts(HOURS, ON_PRIMARY, is_in_dns=False)} == {Verdict(is_healthy=True)}
+
+
+@pytest.mark.parametrize(("verdict", "passes"), [("healthy", True), ("not healthy", False)])
+def test_only_a_check_that_passes_leaves_its_mark(tmp_path: Path, verdict: str, passes: bool) -> None:
+    script = tmp_path / "database"
+    script.write_text(Path(rules.__file__).with_name("database.sh").read_text().replace("/run/database", str(tmp_path)))
+    (tmp_path / "verdict").write_text(f"metalswarm.progress: waiting\n{verdict}\n")
+    done = subprocess.run(["bash", script, "check"], check=False, capture_output=True)
+    assert (done.returncode == 0, (tmp_path / "passed").exists()) == (passes, passes)
 
 
 def test_a_replica_that_slowly_replays_its_own_wal_is_not_erased() -> None:
