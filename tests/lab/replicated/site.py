@@ -57,7 +57,8 @@ class ReplicatedDatabase(Sites):
     def members(self, host: str = "n1") -> dict[str, dict]:
         """Return Patroni's members by host; none while the replica on this host does not run."""
         answer = self.stack.ssh(host, f"docker exec {self.container} curl -s 127.0.0.1:8008/cluster", check=False)
-        return {member["name"]: member for member in json.loads(answer or "{}").get("members", ())}
+        cluster = json.loads(answer) if answer.startswith("{") else {}  # `docker exec` may print an error instead
+        return {member["name"]: member for member in cluster.get("members", ())}
 
     def primary(self) -> str:
         (host,) = (name for name, member in self.members().items() if member["role"] == "leader")
