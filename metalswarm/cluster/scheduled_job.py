@@ -1,7 +1,6 @@
 """Decisions about a scheduled job. The managers' timers run this module too, with Python 3.9 and its standard library.
 
-The job is a replicated service with no replicas and no restarts, which is scaled to 1 for each run. Swarm's job mode
-does not fit, because it starts another run after each update of the service.
+The job is a replicated service with no replicas and no restarts, which is scaled to 1 for each run.
 """
 
 from __future__ import annotations

@@ -103,13 +103,12 @@ def service_actions(
     """
     names = [stack.name for stack in stacks]
     was, now = (digest_services([*map(_without_platforms, services)], names, seed) for services in (before, after))
-    jobs = {name_of(entry) for entry in after if "JobStatus" in entry}
     # A service that is taken over is new to this Pulumi stack.
     ours = {name_of(entry) for entry in before if OWNER_LABEL in (entry["Spec"].get("Labels") or {})}
     for name, digest in now.items():
         if name not in was or not (name in ours or name in deployed):
             yield Action(Verb.CREATE_SERVICE, cluster, name)
-        elif digest != was[name] or name in jobs:
+        elif digest != was[name]:
             yield Action(Verb.UPDATE_SERVICE, cluster, name)
 
 

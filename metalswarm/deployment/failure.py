@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from metalswarm.cluster.job import is_job
 from metalswarm.compose.services.volumes import bound_volumes
 from metalswarm.compose.source import Source
 from metalswarm.context import Context
@@ -19,7 +20,6 @@ from metalswarm.masking import masked, masked_output
 from metalswarm.swarm.spec import NAMESPACE
 from metalswarm.swarm.supervision.advice import SwarmServices, advise, read_swarm
 from metalswarm.swarm.tasks.listing import service_of, task_of
-from metalswarm.swarm.tasks.service_state import is_job
 from metalswarm.swarm.tasks.task_errors import TaskErrors
 
 __all__ = ["advise_on_refusal", "explain_failures"]

@@ -11,6 +11,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from metalswarm.advice import UP
+from metalswarm.cluster.job import is_job
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.consul.connect import reachable_hosts
 from metalswarm.context import Context
@@ -29,7 +30,7 @@ from metalswarm.swarm.network.port_gaps import Gap, Published, container_of, des
 from metalswarm.swarm.redundancy.observe import minimum_of
 from metalswarm.swarm.supervision.advice import STAYS_CLOSED, PortProblem
 from metalswarm.swarm.tasks.listing import read_candidates
-from metalswarm.swarm.tasks.service_state import Phase, ServiceState, is_job
+from metalswarm.swarm.tasks.service_state import Phase, ServiceState
 from metalswarm.wait import Pending, wait_until
 
 # Time in which Swarm's gossip tells all nodes about a task. A status has less time than an update.

@@ -10,6 +10,7 @@ from metalswarm.compose.deployment import Deployment
 from metalswarm.context import Context
 from metalswarm.deployment.command import deploy_on
 from metalswarm.deployment.images import IMAGE_LABEL, has_hand_image, image_of, needed_registries
+from metalswarm.deployment.jobs import idle_successor
 from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of
 from metalswarm.deployment.plan import (
     newest_managers,
@@ -20,10 +21,7 @@ from metalswarm.errors import HostError
 from metalswarm.host.connection import connect
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.managers import Managers
-from metalswarm.swarm.tasks.service_state import is_job
 from metalswarm.wait import Pending, wait_until
-
-__all__ = ["deploy_stack", "forget_hand_image", "newest_manager", "roll_back", "services_named", "update_service"]
 
 _CONNECT_SECONDS = 8.0
 # Answers of managers that elect a leader, or that change the same service at the same time.
@@ -134,16 +132,20 @@ def roll_back(ctx: Context, managers: Managers, service: str) -> None:
     await_rollbacks(ctx, managers, [service])
 
 
+def leave_job_mode(managers: Managers, entry: Entry) -> None:
+    """Replace a job in Swarm's job mode before its next run, because Docker cannot change the mode of a service."""
+    if "JobStatus" in entry:
+        with managers() as api:
+            api.service_remove(id_of(entry))
+            api.service_create(idle_successor(entry["Spec"]), None)
+
+
 def forget_hand_image(ctx: Context, managers: Managers, entry: Entry, wanted: str) -> None:
     """Make the next deployment replace an image that was set by hand.
 
     `docker stack deploy` keeps a service's image as long as a label of the service names that of the file.
     """
     if not has_hand_image(entry) or labels_of(entry)[IMAGE_LABEL] != wanted:
-        return
-    if is_job(entry):  # a new label would run it again, with the wrong image
-        with managers() as api:
-            api.service_remove(id_of(entry))
         return
 
     def relabelled(current: Entry) -> Entry:

@@ -10,6 +10,7 @@ from functools import cached_property
 from graphlib import CycleError, TopologicalSorter
 
 from metalswarm.advice import on_host
+from metalswarm.cluster.job import mode_of
 from metalswarm.compose.deployment import Deployment
 from metalswarm.compose.services.volumes import consumers_in
 from metalswarm.compose.syntax.objects import networks_in, object_name
@@ -351,7 +352,7 @@ class _Plan:
             if (
                 wanted is None
                 or labels_of(service).get(NAMESPACE) != wanted.stack
-                or wanted.mode not in service["Spec"]["Mode"]
+                or wanted.mode != mode_of(service["Spec"])
                 or self._remade.keys() & networks_of(service)
             ):
                 found[str(service["ID"])] = name_of(service)

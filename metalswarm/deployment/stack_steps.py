@@ -5,6 +5,7 @@ from contextlib import closing
 from dataclasses import replace
 from functools import cache, partial
 
+from metalswarm.cluster.job import is_job
 from metalswarm.compose.services.stages import Stage
 from metalswarm.compose.syntax.names import HTTPS
 from metalswarm.deployment.changed import Bound, service_actions, with_bindings
@@ -15,7 +16,8 @@ from metalswarm.deployment.gate import Unproved
 from metalswarm.deployment.image_volumes import ask_images
 from metalswarm.deployment.images import resolve_rule
 from metalswarm.deployment.ingress import open_ports
-from metalswarm.deployment.manager import deploy_stack, forget_hand_image
+from metalswarm.deployment.jobs import with_new_runs
+from metalswarm.deployment.manager import deploy_stack, forget_hand_image, leave_job_mode
 from metalswarm.deployment.minimum import ReleaseGuard
 from metalswarm.deployment.objects import Entry, name_of
 from metalswarm.deployment.paused import await_recovery, find_paused, has_version, version_of
@@ -33,7 +35,7 @@ from metalswarm.swarm.managers import any_manager
 from metalswarm.swarm.record import open_record
 from metalswarm.swarm.supervision.scheduled import await_runs_of, holding_runs
 from metalswarm.swarm.supervision.services import Company
-from metalswarm.swarm.tasks.service_state import KNOWN_TO_FAIL, Phase, ServiceState, is_job
+from metalswarm.swarm.tasks.service_state import KNOWN_TO_FAIL, Phase, ServiceState
 from metalswarm.wait import Pending, wait_until
 
 
@@ -274,10 +276,14 @@ class _StackSteps:
     def _deploy_services(self, services: Collection[str], bound: Bound) -> None:
         steps, release, ctx, cluster = self._steps, self._release, self._ctx, self._cluster
         self._tell(f"deploying {', '.join(sorted(services))}")
-        for entry in entries_of(self._managers, services):
+        existing = entries_of(self._managers, services)
+        for entry in existing:
+            leave_job_mode(self._managers, entry)
             forget_hand_image(ctx, self._managers, entry, str(release.services[name_of(entry)]["image"]))
         stack = with_bindings(release.part(services), bound)
-        release.refusal = deploy_stack(ctx, cluster, self._managers, stack, self._resolve_rule())
+        release.refusal = deploy_stack(
+            ctx, cluster, self._managers, with_new_runs(stack, existing), self._resolve_rule()
+        )
         after, seed = entries_of(self._managers, services), ctx.credentials.seed()
         for action in service_actions(cluster, [stack], steps.before, after, seed, steps.digests):
             ctx.run.record(action)

@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
+from metalswarm.cluster.job import is_job
 from metalswarm.context import Context
 from metalswarm.deployment.changed import Bound, rebound
 from metalswarm.deployment.cleanup import finish_removals, remove_services
@@ -25,7 +26,7 @@ from metalswarm.swarm.health.tasks import TaskHealth
 from metalswarm.swarm.managers import Managers
 from metalswarm.swarm.supervision.scheduled import await_runs_of
 from metalswarm.swarm.supervision.services import Company, await_services
-from metalswarm.swarm.tasks.service_state import Phase, ServiceState, is_job
+from metalswarm.swarm.tasks.service_state import Phase, ServiceState
 
 __all__ = ["Step", "Steps", "any_starts", "await_running", "entries_of"]
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from metalswarm.cluster.job import is_job
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.docker.probe import start_container
@@ -13,7 +14,7 @@ from metalswarm.swarm.health.tasks import TaskHealth
 from metalswarm.swarm.tasks.listing import group_tasks, read_candidates, service_of
 from metalswarm.swarm.tasks.placement import MONITOR_SECONDS, fits
 from metalswarm.swarm.tasks.returning import Missing, find_missing
-from metalswarm.swarm.tasks.service_state import Phase, examine_service, is_job
+from metalswarm.swarm.tasks.service_state import Phase, examine_service
 from metalswarm.swarm.tasks.task_errors import TaskErrors
 from metalswarm.wait import Pending, wait_until
 

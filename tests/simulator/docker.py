@@ -276,7 +276,7 @@ def deploy_stack(swarm: Swarm, stack: str, document: dict[str, Any]) -> None:
         deploy, old = service.get("deploy") or {}, swarm.service(name)
         container = {
             "Image": _image(service["image"], old),
-            "Labels": own,
+            "Labels": {**service.get("labels", {}), **own},
             "Env": [f"{key}={value}" for key, value in sorted(service.get("environment", {}).items())],
             "Mounts": [_mount(stack, document, mount) for mount in service.get("volumes") or ()],
         }
@@ -308,8 +308,8 @@ def _image(written: str, old: dict[str, Any] | None) -> str:
 
 
 def _mode(deploy: dict[str, Any]) -> dict[str, Any]:
-    modes = {"global": {"Global": {}}, "replicated-job": {"ReplicatedJob": {"MaxConcurrent": 1, "TotalCompletions": 1}}}
-    return modes.get(deploy.get("mode"), {"Replicated": {"Replicas": deploy.get("replicas", 1)}})
+    modes = {"global": {"Global": {}}, "replicated": {"Replicated": {"Replicas": deploy.get("replicas", 1)}}}
+    return modes[deploy.get("mode", "replicated")]
 
 
 def _mount(stack: str, document: dict[str, Any], given: dict[str, Any]) -> dict[str, Any]:

@@ -64,9 +64,15 @@ def image_in(template: dict[str, Any]) -> str:
     return template["ContainerSpec"]["Image"]
 
 
+def run_in(template: dict[str, Any]) -> str:
+    """Return what tells the runs of a job apart; empty for other services."""
+    number = template["ContainerSpec"].get("Labels", {}).get("metalswarm.job")
+    return f"{number} {template['ForceUpdate']}" if number else ""
+
+
 def total_of(spec: dict[str, Any]) -> int:
     """Return how many tasks of a job must complete; 0 for other services."""
-    return spec["Mode"].get("ReplicatedJob", {}).get("TotalCompletions", 0)
+    return spec["Mode"]["Replicated"]["Replicas"] if run_in(spec["TaskTemplate"]) else 0
 
 
 def check_change(swarm: Swarm, spec: dict[str, Any]) -> None:

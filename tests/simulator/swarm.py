@@ -17,7 +17,7 @@ from metalswarm.swarm.spec import OWNER_LABEL
 from tests.simulator.hosts import DATA, Container, Directory, Host
 from tests.simulator.one_writer import must_wait
 from tests.simulator.replicated import CATCH_UP_SECONDS, CLONE_SECONDS, SERVICE, VOLUME
-from tests.simulator.site import CRASHING, UNMIGRATABLE, check_change, image_in, total_of
+from tests.simulator.site import CRASHING, UNMIGRATABLE, check_change, image_in, run_in, total_of
 from tests.simulator.watchdog import retire_removed
 
 if TYPE_CHECKING:
@@ -110,7 +110,7 @@ class Task:
 
 def replicas_of(spec: dict[str, Any]) -> int | None:
     """Return None for a global service and for a job."""
-    return spec["Mode"]["Replicated"]["Replicas"] if "Replicated" in spec["Mode"] else None
+    return None if run_in(spec["TaskTemplate"]) else spec["Mode"].get("Replicated", {}).get("Replicas")
 
 
 class Swarm:
@@ -175,8 +175,6 @@ class Swarm:
             entry |= {"ID": old["ID"], "CreatedAt": old["CreatedAt"], "PreviousSpec": old["Spec"]}
         else:
             entry |= {"ID": self.world.new_id("service"), "CreatedAt": now}
-        if "ReplicatedJob" in spec["Mode"]:
-            entry["JobStatus"] = {"LastExecution": now}
         self.services[entry["ID"]] = entry
 
     def roll_back(self, entry: dict[str, Any]) -> dict[str, Any]:
@@ -235,7 +233,7 @@ class Swarm:
             for node in self.nodes.values():
                 self._watch(node)
             for entry in [*self.services.values()]:
-                if "JobStatus" in entry:
+                if run_in(entry["Spec"]["TaskTemplate"]):
                     self._orchestrate_job(entry)
                 else:
                     self._orchestrate(entry)
@@ -276,13 +274,14 @@ class Swarm:
         return bool(task.node) and (node is None or node.state == "down" or node.spec["Availability"] == "drain")
 
     def _orchestrate_job(self, entry: dict[str, Any]) -> None:
-        """Run one task after each update of the service, and another if a completed one is rejected or deleted."""
+        """Run one task for each new template, and another if a completed one is rejected or deleted."""
         tasks = [task for task in self.tasks.values() if task.service == entry["ID"]]
-        latest = [task for task in tasks if task.created > entry["JobStatus"]["LastExecution"]]
+        run = run_in(entry["Spec"]["TaskTemplate"])
+        latest = [task for task in tasks if run_in(task.template) == run and total_of(entry["Spec"])]
         for task in tasks:
             if task.desired in _LIVE and task.state not in ENDED and (task not in latest or self._is_evicted(task)):
                 self._set(task, desired="shutdown")
-        run = entry["JobStatus"]["LastExecution"]
+        run = f"{entry['ID']} {run}"
         if any(task.state == "complete" for task in latest):
             self._completed_runs.add(run)
         elif total_of(entry["Spec"]) and all(task.desired == "complete" for task in latest):
@@ -451,7 +450,7 @@ class Swarm:
         elif image not in host.images and not self.world.registry:
             self._set(task, state="rejected", error=f"No such image: {image}")
             self.world.ledger.check_rejected(host, self.services[task.service]["Spec"]["Name"], image)
-        elif "JobStatus" in self.services[task.service]:
+        elif run_in(task.template):
             self._set(task, state="running", done_at=self.world.clock.alarm(_JOB_SECONDS))
         elif image.endswith(CRASHING):
             self._set(task, state="failed", error="task: non-zero exit (1)")

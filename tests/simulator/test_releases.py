@@ -12,7 +12,7 @@ from metalswarm.masking import keep_secrets
 from metalswarm.providers.docker_engine import DockerEngineProvider
 from metalswarm.providers.swarm_node import SwarmNodeProvider
 from tests.simulator import docker, test_guards
-from tests.simulator.site import MIGRATE, WEB, image_in, site
+from tests.simulator.site import MIGRATE, WEB, image_in, run_in, site
 from tests.simulator.test_guards import Start, User
 
 start = test_guards.start
@@ -34,8 +34,8 @@ def containers(user: User) -> set[str]:
     return {task for host in user.world.hosts.values() for task in host.containers}
 
 
-def last_run(user: User, job: str = MIGRATE) -> dict:
-    return user.world.swarm.service(job)["JobStatus"]
+def last_run(user: User, job: str = MIGRATE) -> str:
+    return run_in(user.world.swarm.service(job)["Spec"]["TaskTemplate"])
 
 
 def states(user: User) -> dict[str, str]:

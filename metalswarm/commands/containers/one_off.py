@@ -16,7 +16,6 @@ from metalswarm.commands.containers.one_off_plan import (
     abandoned,
     choose_node,
     command_of,
-    furthest,
     one_off_spec,
     variables_of,
     written_data,
@@ -65,7 +64,7 @@ def _await_container(ctx: Context, cluster: str, name: str) -> Container:
         containers = listing.containers(*(service for service in listing.services if service["Spec"]["Name"] == name))
         if not containers:
             return Pending("no task yet")
-        container = furthest(containers)
+        container = containers[0]
         task = container.task
         if not container.is_current:
             seen = task.message or task.state

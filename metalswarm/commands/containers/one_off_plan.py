@@ -13,7 +13,8 @@ from dataclasses import dataclass, field
 from pathlib import PurePosixPath
 from typing import Any
 
-from metalswarm.commands.containers.listing import Container, Listing
+from metalswarm.cluster.job import JOB_LABEL
+from metalswarm.commands.containers.listing import Listing
 from metalswarm.compose.services.volumes import is_system_path
 from metalswarm.deployment.objects import Entry, name_of, networks_of
 from metalswarm.errors import ClusterError, InputError
@@ -94,7 +95,7 @@ def one_off_spec(service: Entry, request: Request, node: str, suffix: str, ldd: 
     return {
         "Name": f"{name_of(service)[:50]}-run-{suffix}",
         "Labels": {ONE_OFF_LABEL: name_of(service)},
-        "Mode": {"ReplicatedJob": {"MaxConcurrent": 1, "TotalCompletions": 1}},
+        "Mode": {"Replicated": {"Replicas": 1}},
         "EndpointSpec": {"Mode": "dnsrr", **({"Ports": ports} if ports else {})},
         "TaskTemplate": {
             "ContainerSpec": _idle_container(service, request, re.findall(r"(/\S+) \(0x", ldd)),
@@ -117,7 +118,8 @@ def _idle_container(service: Entry, request: Request, libraries: Sequence[str]) 
     mounts += [{"Type": "bind", "Source": path, "Target": target, "ReadOnly": True} for path, target in lent.items()]
     loader = next(target for target in lent.values() if target.startswith(f"{_LENT}/ld"))
     return {
-        **{key: value for key, value in original.items() if key not in ("Args", "Hostname", "Labels", "TTY")},
+        **{key: value for key, value in original.items() if key not in ("Args", "Hostname", "TTY")},
+        "Labels": {JOB_LABEL: "1"},
         "Command": [loader, "--library-path", _LENT, lent[BASH], "--norc", "-p", "-c", _IDLE.text],
         # The image's libraries may not fit the host's bash.
         "Env": [*original.get("Env", ()), f"{_PRELOAD}="],
@@ -168,11 +170,3 @@ def abandoned(listing: Listing) -> list[Entry]:
 def _container(service: Entry) -> Entry:
     container: Entry = service["Spec"]["TaskTemplate"]["ContainerSpec"]
     return container
-
-
-def furthest(containers: Sequence[Container]) -> Container:
-    """Return the task that runs, or may still run. A bound volume admits only one of Swarm's duplicates.
-
-    Source: moby/moby#53632: after changes of the leader, a job can get several tasks.
-    """
-    return max(containers, key=lambda one: (one.is_current, one.task.state == "running"))

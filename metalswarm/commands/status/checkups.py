@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
+from metalswarm.cluster.job import is_job
 from metalswarm.cluster.scheduled_job import schedule_of
 from metalswarm.context import Context
 from metalswarm.swarm.health.checkup import Checkup
@@ -13,7 +14,6 @@ from metalswarm.swarm.health.state import Health
 from metalswarm.swarm.redundancy.count import Redundancy
 from metalswarm.swarm.supervision.advice import SwarmServices
 from metalswarm.swarm.tasks.placement import ALIVE, Task
-from metalswarm.swarm.tasks.service_state import is_job
 
 # Docker's default time between two health checks of a starting container.
 _SAMPLE_SECONDS = 5.0

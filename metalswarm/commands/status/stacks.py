@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from metalswarm.advice import UP, Problem, on_host
+from metalswarm.cluster.job import is_job
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.scheduled_job import schedule_of
 from metalswarm.cluster.verdict import Check
@@ -21,7 +22,7 @@ from metalswarm.swarm.supervision.advice import SwarmServices, advise, await_swa
 from metalswarm.swarm.supervision.shortage import Shortage, find_shortage
 from metalswarm.swarm.tasks.placement import Task, cause_of
 from metalswarm.swarm.tasks.restarts import count_restarts, find_crash_loop, last_return, without_past_errors
-from metalswarm.swarm.tasks.service_state import STOPPED, Phase, ServiceState, changed_at, examine_service, is_job
+from metalswarm.swarm.tasks.service_state import STOPPED, Phase, ServiceState, changed_at, examine_service
 
 __all__ = ["Problem", "ServiceStatus", "StackStatus", "SwarmServices", "compare_stacks"]
 

@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from metalswarm.cluster.job import is_job, run_of
 from metalswarm.cluster.scheduled_job import jobs_in, schedule_of
 from metalswarm.cluster.timer_records import ENDED, Entry, host_of, unix_time
 from metalswarm.features.notify.alerts import Fault, Faults, planned
@@ -110,7 +111,7 @@ class _Service:
     now: int
 
     def faults(self) -> Faults:
-        if "JobStatus" in self.entry:
+        if is_job(self.entry):
             return self._of_job()
         subject = f"service {self.entry['Spec']['Name']}"
         if self.entry["Spec"]["Mode"].get("Replicated", {}).get("Replicas") == 0:
@@ -154,7 +155,8 @@ class _Service:
         """Check the latest run of a job of a release."""
         name = self.entry["Spec"]["Name"]
         subject = f"job {name}"
-        run = [task for task in self.tasks if task.get("JobIteration") == self.entry["JobStatus"]["JobIteration"]]
+        latest = (self.entry.get("JobStatus") or {}).get("JobIteration"), run_of(self.entry["Spec"]["TaskTemplate"])
+        run = [task for task in self.tasks if (task.get("JobIteration"), run_of(task["Spec"])) == latest]
         attempts = [*{_replica(task): task for task in run}.values()]
         if failed := [task for task in attempts if _state(task) in _FAILED]:
             return {subject: Fault(f"{subject} has failed: {_cause(failed)}", _PATIENCE, _show_output(name))}

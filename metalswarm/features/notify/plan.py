@@ -13,7 +13,7 @@ PROGRAM = TimerProgram(
     NAME,
     "Post the faults of the cluster to its webhook",
     ("alerts", "certificates", "conditions", "faults", "routes", "webhook"),
-    ("cluster/statement", "masking", "pki/renewal"),
+    ("cluster/job", "cluster/statement", "masking", "pki/renewal"),
 )
 
 

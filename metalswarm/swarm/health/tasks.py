@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from metalswarm.advice import UP, Problem
+from metalswarm.cluster.job import is_job
 from metalswarm.cluster.scheduled_job import schedule_of
 from metalswarm.compose.services.min_replicas import minimum_in
 from metalswarm.context import Context
@@ -19,7 +20,6 @@ from metalswarm.swarm.tasks.forced_update import replace_tasks
 from metalswarm.swarm.tasks.listing import read_candidates, read_tasks
 from metalswarm.swarm.tasks.placement import NodeCandidate, Task, place_of
 from metalswarm.swarm.tasks.restarts import is_endless, is_periodic
-from metalswarm.swarm.tasks.service_state import is_job
 
 _Entry = Mapping[str, Any]
 

@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from typing import Any
 
 from metalswarm.advice import on_host, restart_docker
+from metalswarm.cluster.job import mode_of
 from metalswarm.consul.register import SERF_CHECK
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
@@ -405,10 +406,9 @@ def await_whole(
 def _lacks(manager: DockerApi, service: str, health: TaskHealth | None = None, *, tolerated: bool) -> Stuck | None:
     """Return the missing replicas of a service. None if it is complete, not replicated, or removed."""
     found = manager.service(service)
-    replicated = ((found or {}).get("Spec") or {}).get("Mode", {}).get("Replicated")
-    if found is None or replicated is None:
+    if found is None or mode_of(found["Spec"]) != "Replicated":
         return None
-    wanted = int(replicated.get("Replicas", 1))
+    wanted = int(found["Spec"]["Mode"]["Replicated"].get("Replicas", 1))
     tasks = manager.running_tasks(service)
     listed = [task_of(task) for task in tasks if _runs(task)]
     working = sum(task.state == "running" for task in (health.supervise(manager, listed) if health else listed))

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from metalswarm.cluster.job import is_job
 from metalswarm.context import Context
 from metalswarm.swarm.health.checkup import Checkup
 from metalswarm.swarm.health.containers import read_checkups
@@ -12,7 +13,7 @@ from metalswarm.swarm.health.patience import question
 from metalswarm.swarm.health.state import Health
 from metalswarm.swarm.redundancy.observe import minimum_of
 from metalswarm.swarm.tasks.placement import NodeCandidate, Task
-from metalswarm.swarm.tasks.service_state import changed_at, is_job
+from metalswarm.swarm.tasks.service_state import changed_at
 
 HEALTH_CHECK = "health check on "
 """Beginning of the text for a task that is not healthy yet."""

@@ -20,6 +20,7 @@ from metalswarm.swarm.redundancy.count import Redundancy
 from metalswarm.swarm.spec import NAMESPACE
 from metalswarm.swarm.tasks.listing import read_candidates, service_of
 from metalswarm.swarm.tasks.placement import NodeCandidate, Service, Task, fits, is_ending
+from metalswarm.swarm.tasks.returning import is_global
 from metalswarm.swarm.tasks.service_state import KNOWN_TO_FAIL, TIME_LIMIT
 
 __all__ = [
@@ -285,10 +286,10 @@ class _Case:
                 return self._edit(f"change the published port {ports[0][0]}") + f", because service {name} has it too"
         spec, ready = (self.entry or {}).get("Spec", {}), {node.id for node in self.seen.nodes if node.open}
         tasks = self.seen.tasks.get((self.entry or {}).get("ID", ""), ())
-        is_global = "Global" in spec.get("Mode", ())
-        if is_global and (spec.get("UpdateConfig") or {}).get("Order") == "start-first":
+        is_everywhere = self.entry is not None and is_global(self.entry)
+        if is_everywhere and (spec.get("UpdateConfig") or {}).get("Order") == "start-first":
             return f"{self._edit('remove `order: start-first`')}: a host can publish a port once"
-        if is_global or any(is_ending(task) and task.node in ready for task in tasks):
+        if is_everywhere or any(is_ending(task) and task.node in ready for task in tasks):
             return self._reopen() or await_swarm(f"stopping an old task of {self.name}, which still has the port")
         return self._reopen() or f"{self._edit('lower `replicas`')}, or add workers: a host can publish a port once"
 
@@ -309,7 +310,7 @@ def missing_hosts(entry: Mapping[str, Any], seen: SwarmServices) -> list[str]:
 
     :param entry: the service, as the API lists it.
     """
-    if "Global" not in entry["Spec"]["Mode"]:
+    if not is_global(entry):
         return []
     service = service_of(entry)
     takes = {node.host for node in seen.nodes if node.open and fits(service, node)}

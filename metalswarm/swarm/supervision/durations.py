@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Any
 
+from metalswarm.cluster.job import is_job
 from metalswarm.cluster.scheduled_job import time_limit_of
 from metalswarm.context import Context
 from metalswarm.swarm.redundancy.observe import minimum_of
 from metalswarm.swarm.tasks.listing import service_of
 from metalswarm.swarm.tasks.placement import MONITOR_SECONDS, update_seconds
-from metalswarm.swarm.tasks.service_state import is_job
 
 _NANO = 1e9
 # Docker's defaults for the interval and the timeout of a health check, and for its retries.

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
 
+from metalswarm.cluster.job import is_job
 from metalswarm.cluster.scheduled_job import time_limit_of
 from metalswarm.context import Context
 from metalswarm.docker.api import PASSING_ERRORS, DockerApi
@@ -42,7 +43,6 @@ from metalswarm.swarm.tasks.service_state import (
     ServiceState,
     changed_at,
     examine_service,
-    is_job,
     latest_run,
     most_attempts,
 )

@@ -1,7 +1,7 @@
 """Jobs that have ended must not run again because a node changes.
 
-Swarm knows that a job is done only from its tasks. It rejects even completed tasks whose node no longer meets their
-constraints, and deletes those of a removed node. Before that, such a job is *retired*: it gets a total of zero runs.
+Swarm knows that a job is done only from its tasks. It deletes the tasks of a removed node, and can replace a completed
+task whose node no longer meets its constraints. Before that, such a job is *retired*: it gets a total of zero runs.
 The next `docker stack deploy` undoes this.
 """
 
@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
+from metalswarm.cluster.job import completions_of
 from metalswarm.cluster.scheduled_job import scaled, schedule_of
 from metalswarm.docker.api import DockerApi, EngineRefused
 from metalswarm.swarm.spec import OWNER_LABEL
@@ -38,7 +39,7 @@ def retire_before_removal(api: DockerApi, node: str) -> None:
 
 def stop_job(api: DockerApi, entry: _Spec) -> None:
     """End the tasks of a job for good. A global job cannot be retired, so it is removed until its next deployment."""
-    if _total(entry["Spec"]):
+    if completions_of(entry["Spec"]):
         _set_retired(api, entry, has_failed=True)
     else:
         api.service_remove(entry["ID"])
@@ -59,11 +60,11 @@ def as_deployed(spec: _Spec) -> _Spec:
         return spec
     total = int(labels.pop(_TOTAL_LABEL))
     labels.pop(FAILED_JOB_LABEL, None)
-    return _with_total(spec, _total(spec) or total, labels)
+    return _with_total(spec, completions_of(spec) or total, labels)
 
 
 def _retire(api: DockerApi, node: str, is_displaced: Callable[[Service, NodeCandidate], bool]) -> None:
-    jobs = [entry for entry in api.services() if _total(entry["Spec"])]
+    jobs = [entry for entry in api.services() if completions_of(entry["Spec"])]
     nodes = read_candidates(api) if jobs else ()
     for entry in jobs:
         if not any(candidate.id == node and is_displaced(service_of(entry), candidate) for candidate in nodes):
@@ -75,7 +76,7 @@ def _retire(api: DockerApi, node: str, is_displaced: Callable[[Service, NodeCand
 
 def _set_retired(api: DockerApi, entry: _Spec, *, has_failed: bool) -> None:
     spec = as_deployed(entry["Spec"])
-    labels = {**spec["Labels"], _TOTAL_LABEL: str(_total(spec))}
+    labels = {**spec["Labels"], _TOTAL_LABEL: str(completions_of(spec))}
     if has_failed:
         labels[FAILED_JOB_LABEL] = "true"
     try:
@@ -85,11 +86,8 @@ def _set_retired(api: DockerApi, entry: _Spec, *, has_failed: bool) -> None:
             raise
 
 
-def _total(spec: _Spec) -> int:
-    """Return how many tasks of a replicated job must complete; 0 for other services."""
-    return int((spec["Mode"].get("ReplicatedJob") or {}).get("TotalCompletions") or 0)
-
-
 def _with_total(spec: _Spec, total: int, labels: Mapping[str, str]) -> _Spec:
+    if "Replicated" in spec["Mode"]:
+        return scaled({**spec, "Labels": labels}, total)
     mode = {"ReplicatedJob": {**spec["Mode"]["ReplicatedJob"], "TotalCompletions": total}}
     return {**spec, "Labels": labels, "Mode": mode}

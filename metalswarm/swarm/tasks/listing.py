@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from metalswarm.cluster.job import is_job, run_of
 from metalswarm.cluster.scheduled_job import schedule_of
 from metalswarm.swarm.spec import HOST_LABEL
 from metalswarm.swarm.tasks.placement import NodeCandidate, Service, Task
@@ -49,7 +50,7 @@ def read_tasks(api: DockerApi, services: Collection[str]) -> tuple[Task, ...]:
 def service_of(entry: Mapping[str, Any]) -> Service:
     spec = entry["Spec"]
     placement = (spec.get("TaskTemplate") or {}).get("Placement") or {}
-    replicated = (spec.get("Mode") or {}).get("Replicated")
+    replicated = None if is_job(entry) else (spec.get("Mode") or {}).get("Replicated")
     if schedule_of(spec):  # its run is no replica, which an update would restart or place again
         replicated = {"Replicas": 0}
     return Service(
@@ -79,6 +80,7 @@ def task_of(entry: Mapping[str, Any]) -> Task:
         created=sortable(str(entry["CreatedAt"])),
         message=str(status.get("Err") or ""),
         changed=sortable(str(status.get("Timestamp") or entry["CreatedAt"])),
+        run=run_of(entry.get("Spec") or {}),
     )
 
 

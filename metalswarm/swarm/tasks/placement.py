@@ -166,6 +166,7 @@ class Task:
     :ivar created: sortable timestamp.
     :ivar message: last message of the scheduler or the engine.
     :ivar changed: sortable time at which it has reached its state.
+    :ivar run: of a job; see :func:`metalswarm.cluster.job.run_of`.
     """
 
     id: str
@@ -177,6 +178,7 @@ class Task:
     created: str
     message: str = ""
     changed: str = field(default="", compare=False)
+    run: str = ""
 
 
 # Source: swarmkit, design/task_model.md: states in which a task has no node yet.

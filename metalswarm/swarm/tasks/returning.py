@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
+from metalswarm.cluster.job import mode_of
 from metalswarm.swarm.tasks.listing import service_of
 from metalswarm.swarm.tasks.placement import NodeCandidate, Task, cause_of, fits, has_exited, place_of
 from metalswarm.swarm.tasks.service_state import ATTEMPTS, most_attempts
@@ -20,7 +21,7 @@ _RESTART_SECONDS = 15.0
 
 
 def is_global(entry: Mapping[str, Any]) -> bool:
-    return "Global" in entry["Spec"]["Mode"]
+    return mode_of(entry["Spec"]) == "Global"
 
 
 def restarted(tasks: Iterable[Task]) -> dict[Task, Task]:

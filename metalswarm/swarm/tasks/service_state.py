@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from typing import Any
 
+from metalswarm.cluster.job import completions_of, is_job, mode_of, run_of
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.scheduled_job import schedule_of
 from metalswarm.compose.services.volumes import VOLUME_LABEL, bound_volumes
@@ -34,7 +35,6 @@ __all__ = [
     "ServiceState",
     "changed_at",
     "examine_service",
-    "is_job",
     "latest_run",
     "most_attempts",
     "spared_tasks",
@@ -230,12 +230,10 @@ def _closed_home(service: Service, nodes: Sequence[NodeCandidate]) -> str:
     return homes[0].host if homes and not any(node.open for node in homes) else ""
 
 
-def is_job(entry: Mapping[str, Any]) -> bool:
-    return any(mode.endswith("Job") for mode in entry["Spec"].get("Mode") or {})
-
-
 def latest_run(entry: Mapping[str, Any], tasks: Iterable[Task]) -> list[Task]:
-    """Return the tasks of a job's latest run. Each update of a job starts another run."""
+    """Return the tasks of a job's latest run. In Swarm's job modes, each update starts another run."""
+    if run := run_of(entry["Spec"].get("TaskTemplate") or {}):
+        return [task for task in tasks if task.run == run and task.wanted != "remove"]
     since = changed_at(entry)
     # A replicated job counts its slots from 0, which in other services means that a task has none.
     shift = int("ReplicatedJob" in entry["Spec"]["Mode"])
@@ -246,9 +244,8 @@ def _job_state(entry: Mapping[str, Any], run: Sequence[Task], nodes: Sequence[No
     """Return the state of a job. It is done when its tasks have completed, not when they run."""
     complete = {place_of(task) for task in run if task.state == "complete"}
     left = [task for task in run if place_of(task) not in complete]
-    replicated = entry["Spec"]["Mode"].get("ReplicatedJob")
-    if replicated is not None:
-        wanted = int(replicated.get("TotalCompletions", replicated.get("MaxConcurrent", 1)))
+    if mode_of(entry["Spec"]) == "ReplicatedJob":
+        wanted = completions_of(entry["Spec"])
     else:
         fitting = {node.id for node in nodes if node.open and fits(service_of(entry), node)}
         # Swarm creates the tasks of all nodes together. A node that went away will not complete its task.

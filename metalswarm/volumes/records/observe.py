@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
 
+from metalswarm.cluster.job import completions_of
 from metalswarm.compose.services.volumes import (
     BY_HAND,
     SEVERAL_REPLICAS,
@@ -204,8 +205,7 @@ def _obstacle_to_binding(entry: Mapping[str, Any], labels: Mapping[str, str], *,
     spec, service = entry["Spec"], service_of(entry)
     if any(mode.startswith("Global") for mode in spec.get("Mode") or {}):
         return "global service"
-    job = as_deployed(spec).get("Mode", {}).get("ReplicatedJob") or {}
-    replicas = service.replicas or job.get("TotalCompletions", 1)
+    replicas = service.replicas or completions_of(as_deployed(spec))
     # A service that was scaled by hand is still bound.
     stays_together = labels.get(STAYS_WITH) or bound_volumes(service.constraints)
     if replicas > 1 and not stays_together:

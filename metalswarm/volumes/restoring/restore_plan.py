@@ -6,9 +6,9 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
+from metalswarm.cluster.job import is_job
 from metalswarm.errors import InputError, PlanRefused
 from metalswarm.swarm.tasks.jobs import can_retire
-from metalswarm.swarm.tasks.service_state import is_job
 from metalswarm.volumes.decisions.snapshots import Catalog, Snapshot
 from metalswarm.volumes.records.observe import Seen
 from metalswarm.volumes.stock.census_spec import Census, Copy, Kind, series_of

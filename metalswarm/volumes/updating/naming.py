@@ -11,6 +11,7 @@ from typing import Any
 
 from metalswarm.actions import Action, Verb
 from metalswarm.advice import restart_docker
+from metalswarm.cluster.job import is_job
 from metalswarm.compose.services.image_volumes import services_of
 from metalswarm.compose.services.volumes import Mount
 from metalswarm.deployment.changed import with_named_volumes
@@ -21,7 +22,6 @@ from metalswarm.host.connection import connect_quietly
 from metalswarm.parallel import in_parallel
 from metalswarm.swarm.redundancy.observe import minimum_of
 from metalswarm.swarm.tasks.listing import service_of
-from metalswarm.swarm.tasks.service_state import is_job
 from metalswarm.volumes.decisions.anonymous import Naming
 from metalswarm.volumes.inspecting.review import refuse
 from metalswarm.volumes.move import await_running, longest_grace

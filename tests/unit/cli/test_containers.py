@@ -18,7 +18,6 @@ from metalswarm.commands.containers.one_off_plan import (
     abandoned,
     choose_node,
     command_of,
-    furthest,
     one_off_spec,
 )
 from metalswarm.errors import ClusterError, InputError
@@ -77,16 +76,6 @@ def test_exec_between_scheduled_runs_advises_a_new_container() -> None:
     report["Spec"]["Labels"] |= {"metalswarm.schedule": "@daily"}
     with pytest.raises(ClusterError, match="`metalswarm run shop_report sh`"):
         Listing([report], (), NODES).running(report, None)
-
-
-@pytest.mark.parametrize(
-    ("states", "chosen"),
-    [("running failed failed", "c1"), ("failed starting failed", "c2"), ("running starting", "c1")],
-)
-def test_run_uses_the_duplicate_of_its_task_that_has_started(states: str, chosen: str) -> None:
-    web = service("shop_web")
-    tasks = [task(minute, "n1", state, "complete") for minute, state in enumerate(states.split(), 1)]
-    assert furthest(Listing([web], tasks, NODES).containers(web)).id == chosen
 
 
 def test_run_never_starts_away_from_the_data() -> None:

@@ -156,8 +156,7 @@ def test_a_node_that_stays_drained_and_down_is_reported_with_its_service(world, 
 
 
 def test_a_migration_that_never_ends_is_reported(world, watch):
-    world.deploy("migrate", replicas=1)
-    world.tasks[-1] |= world.services["migrate"].setdefault("JobStatus", {"JobIteration": {"Index": 1}})
+    world.deploy("migrate", replicas=1, ContainerSpec={"Labels": {"metalswarm.job": "1"}})
     (line,) = after_an_hour(world, watch)
     assert "job migrate has been unfinished for over an hour" in line
 
@@ -225,12 +224,17 @@ def test_a_service_that_is_meant_to_end_is_not_down(world, watch, policy, messag
     assert len(watch()) == messages
 
 
-def test_a_failed_migration_is_over_when_a_later_one_completes(world, watch):
+@pytest.mark.parametrize("is_ours", [True, False], ids=["ours", "in Swarm's job mode"])
+def test_a_failed_migration_is_over_when_a_later_one_completes(world, watch, is_ours):
     world.deploy("migrate")
+    service = world.services["migrate"]
     for index, state, words in ((1, "failed", "blue: job migrate has failed"), (2, "complete", "resolved")):
-        iteration = world.services["migrate"]["JobStatus"] = {"JobIteration": {"Index": index}}
+        if is_ours:
+            service["Spec"]["TaskTemplate"] = {"ContainerSpec": {"Labels": {"metalswarm.job": str(index)}}}
+        else:
+            service["Spec"]["Mode"], service["JobStatus"] = {"ReplicatedJob": {}}, {"JobIteration": {"Index": index}}
         world.add_task("migrate", state)
-        world.tasks[-1] |= iteration
+        world.tasks[-1] |= service.get("JobStatus", {})
         (line,) = watch()
         assert words in line
         assert ("`metalswarm logs migrate` shows its output" in line) == (state == "failed")
