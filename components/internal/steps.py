@@ -11,12 +11,14 @@ from typing import Any
 
 import pulumi
 
+from metalswarm.cluster.checkpoints import refuse_shared_state, relies_on_own_disk
 from metalswarm.cluster.parallel import advice
 from metalswarm.components.internal.fleet import BuiltFleet, Waits, build_fleet
 from metalswarm.components.internal.inputs import Secrets, read_secrets
 from metalswarm.components.internal.secrecy import stack_file_secrecy
 from metalswarm.errors import MetalError, PlanRefused
 from metalswarm.paths import is_file
+from metalswarm.project.backend_url import backend_url
 from metalswarm.providers.applied_settings import AppliedSettings
 from metalswarm.runtime.command.cli_process import find_cli, may_update
 from metalswarm.runtime.command.selected import for_stack
@@ -54,6 +56,8 @@ def read_settings(document: Any, secrecy: Secrecy | None = None) -> tuple[Fleet,
         mistakes: list[str] = []
         load = partial(load_fleet, root=Path.cwd(), owner=owner, unencrypted=partial(read_unencrypted, owner))
         fleet = load(document, warnings=mistakes if is_update else None)
+        if is_update and relies_on_own_disk(fleet, os.environ):
+            refuse_shared_state(backend_url(Path.cwd()))
         secrets = read_secrets(fleet)
         envrc = Path(".envrc").read_text(encoding="utf-8") if is_file(Path(".envrc")) else ""
         of_shell = advice(fleet, os.environ, parallel_operations(), envrc)

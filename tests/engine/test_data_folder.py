@@ -126,3 +126,11 @@ def test_an_update_waits_until_the_data_of_earlier_ones_is_moved(runner: Project
     subprocess.run(command, shell=True, check=True)
     assert set(runner.up().expect().changes) == {"same"}
     assert (share / "data" / "ledger" / "metalswarm.dev" / "n1.json").exists()
+
+
+def test_a_state_in_a_bucket_needs_checkpoints_or_a_shared_folder(runner: Project) -> None:
+    # Only the program gets this address, and nothing connects to it.
+    bucket = 'import os\nos.environ["PULUMI_BACKEND_URL"] = "s3://team?region=eu"\nimport metalswarm\nmetalswarm.run()'
+    runner.write(bucket)
+    want(runner, None)
+    assert "the state in s3://team would be saved only at the end" in runner.preview().expect(ok=False).output

@@ -142,6 +142,9 @@ def test_repeated_crashes_are_a_fault_until_a_release_cures_them(stack: LabStack
 
     crashes = "until [ -e /flags/crash ]; do /bin/busybox sleep 1; done; /bin/busybox sleep 10; exit 1"
     deploy = {**on("n2"), "restart_policy": {"delay": "1ms"}}
+    # In one update, the new service would count as a new name of those with data.
+    stack.fleet["clusters"]["blue"]["stacks"] = {}
+    stack.up().expect()
     configure(stack, {"flaky": service(crashes, deploy, volumes=["/srv:/flags:ro"])})
     stack.up().expect()
     stack.ssh("n2", "touch /srv/crash")

@@ -4,27 +4,22 @@ from __future__ import annotations
 
 import json
 import os
-import pwd
-import re
 import secrets
 from pathlib import Path
 from tempfile import NamedTemporaryFile
-from typing import Any
 
 import typer
 
 from metalswarm.errors import SettingsError
 from metalswarm.local.local_files import write_file
 from metalswarm.paths import is_file, path_exists
+from metalswarm.project.backend_url import backend_url, read_pulumi_file
 from metalswarm.project.pulumi_cli import PASSPHRASE_FILE, ask_pulumi, set_passphrase, typed_in
 from metalswarm.project.stack import Stack
-from metalswarm.settings.problems import Problems
-from metalswarm.settings.reading.yaml_files import read_yaml
 
 __all__ = ["ensure_stack", "find_stack"]
 
 _VALUE, _FILE = "PULUMI_CONFIG_PASSPHRASE", "PULUMI_CONFIG_PASSPHRASE_FILE"
-_PLAIN_CREDENTIALS = {"current", "accessTokens", "accounts"}
 # Colleagues and CI share .envrc, and may have the passphrase elsewhere.
 _EXPORT = (
     f'if [ -z "${{{_VALUE}+set}}${{{_FILE}:-}}" ] && [ -f {PASSPHRASE_FILE} ]; then\n'
@@ -43,7 +38,7 @@ def ensure_stack(stack: Stack) -> tuple[Stack, list[str]]:
     folder, file = stack.folder, stack.folder / f"Pulumi.{stack.short_name}.yaml"
     _check_envrc(folder)
     os.environ.setdefault("PULUMI_SKIP_UPDATE_CHECK", "true")  # as in .envrc
-    content, url = _read(file), _backend(folder)
+    content, url = read_pulumi_file(file), backend_url(folder)
     has_seed = bool({"metalswarm:seed", "seed"} & set(content.get("config") or ()))
     existing = find_stack(stack.name, _list_stacks(stack), has_seed=has_seed) if url else None
     stack, exists = Stack(existing or stack.name, folder), existing is not None
@@ -101,13 +96,6 @@ def find_stack(name: str, listed: list[str], *, has_seed: bool) -> str | None:
     return matches[0]
 
 
-def _read(file: Path) -> dict[str, Any]:
-    problems = Problems()
-    content = read_yaml(file, str(file), problems) if path_exists(file) else None
-    problems.raise_if_any()
-    return dict(content or {})
-
-
 def _envrc(folder: Path) -> str:
     return (folder / ".envrc").read_text(encoding="utf-8") if path_exists(folder / ".envrc") else ""
 
@@ -121,36 +109,6 @@ def _check_envrc(folder: Path) -> None:
                 [f".envrc: sets {name}, but this shell does not have it"],
                 next_step=f"`{typed_in(folder, '. ./.envrc')}`",
             )
-
-
-def _backend(folder: Path) -> str:
-    """Return the address of the user's backend, without credentials and options; empty without one.
-
-    `pulumi whoami` is no test for a login: without one, it may create an account in Pulumi Cloud.
-    """
-    # Pulumi prefers the home directory of the account to HOME.
-    try:
-        usual = Path(pwd.getpwuid(os.getuid()).pw_dir, ".pulumi")
-    except KeyError:
-        usual = Path.home() / ".pulumi"
-    home = os.environ.get("PULUMI_CREDENTIALS_PATH") or os.environ.get("PULUMI_HOME") or usual
-    url = str(
-        os.environ.get("PULUMI_BACKEND_URL")
-        or (_read(folder / "Pulumi.yaml").get("backend") or {}).get("url")
-        or _logged_in(folder, _read(Path(home, "credentials.json")))
-        or ("https://api.pulumi.com" if os.environ.get("PULUMI_ACCESS_TOKEN") else "")
-    )
-    return re.sub(r"(?<=://)[^/]*@|\?.*", "", url)
-
-
-def _logged_in(folder: Path, credentials: dict[str, Any]) -> str:
-    """Return the backend of the user's last login. Only Pulumi can read credentials in another form, such as encrypted.
-
-    :raises SettingsError: Pulumi cannot read them either, or their backend does not answer.
-    """
-    if credentials.keys() <= _PLAIN_CREDENTIALS:
-        return str(credentials.get("current") or "")
-    return str(json.loads(ask_pulumi(folder, "whoami", "--json"))["url"])
 
 
 def _ensure_passphrase(stack_file: Path, *, is_used: bool) -> str:
