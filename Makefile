@@ -7,7 +7,7 @@ TOOLS := $(PYTHON) -m tools
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help venv test test-integration test-long test-full test-lab test-histories lint docs demo demo-metal demo-down bench bench-ansible bench-bmc bench-daily bench-failures bench-floating bench-https bench-lifecycle bench-netboot bench-release bench-scale bench-simulated bench-volumes lock
+.PHONY: help venv test test-integration test-long test-full test-lab test-histories lint docs demo demo-metal demo-down bench bench-ansible bench-bmc bench-daily bench-failures bench-lifecycle bench-netboot bench-release bench-scale bench-simulated bench-volumes lock
 
 help:  ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -93,10 +93,6 @@ bench-simulated: venv  ## count the calls for 50 and 500 simulated hosts into do
 
 bench-failures: venv  ## measure the downtime and lost writes of each failure into docs/failures/downtime.md (as root)
 	@$(VENV)/python -m bench.failures $(EVENTS)
-
-bench-floating: bench-failures  ## another name of bench-failures
-
-bench-https: bench-failures  ## another name of bench-failures
 
 bench-volumes: venv  ## measure the downtime of a volume move into docs/benchmarks.md (as root)
 	@$(VENV)/python -m bench.volumes

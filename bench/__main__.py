@@ -1,7 +1,5 @@
 """Benchmark of the main path, on a lab of its own (`make bench`)."""
 
-from __future__ import annotations
-
 import copy
 import os
 import sys

@@ -3,8 +3,6 @@
 `python -m bench.bmc redfish` compares Redfish clients on sushy-tools' emulator, after `pip install sushy==5.14.0`.
 """
 
-from __future__ import annotations
-
 import json
 import multiprocessing
 import os
@@ -45,11 +43,9 @@ from metalswarm.bmc.pool import BmcPool
 from metalswarm.errors import MetalError
 from metalswarm.settings.access import BmcAddress, BmcProtocol
 from metalswarm.settings.secrets.credentials import Credentials
-from metalswarm.settings.spec import Limits
+from metalswarm.settings.sections.limits import Limits
 from metalswarm.wait import Run
 from tools.cache import ROOT
-
-__all__ = ["power_on"]
 
 BMCS, ROUNDS = 300, 5
 SHARES = (0, 5, 15)  # per cent of dead BMCs

@@ -1,7 +1,5 @@
 """Results of the benchmarks: medians, ratios and their limits, as tables and as a plot."""
 
-from __future__ import annotations
-
 import math
 import os
 import re
@@ -11,27 +9,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from xml.sax.saxutils import escape
-
-__all__ = [
-    "AnsibleFigures",
-    "Figure",
-    "Headline",
-    "Measured",
-    "PowerOn",
-    "Rule",
-    "Sweep",
-    "goal_table",
-    "markdown",
-    "median_and_range",
-    "memory_gib",
-    "plot",
-    "put_section",
-    "report",
-    "rules",
-    "say",
-    "table_of",
-    "verdicts",
-]
 
 
 def say(line: str) -> None:

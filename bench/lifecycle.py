@@ -1,7 +1,5 @@
 """Benchmark of changes to a cluster, on a lab of its own (`make bench-lifecycle`)."""
 
-from __future__ import annotations
-
 import copy
 import os
 import sys

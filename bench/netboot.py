@@ -1,7 +1,5 @@
 """Benchmark of installations over the network, on emulated servers (`make bench-netboot`)."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

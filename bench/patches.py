@@ -4,8 +4,6 @@ All variants run at the same time, because the processor time of the same work v
 that only saves waiting needs `--elapsed` and an idle machine.
 """
 
-from __future__ import annotations
-
 import argparse
 import ctypes
 import os

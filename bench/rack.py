@@ -1,7 +1,5 @@
 """Simulated BMCs for benchmarks: healthy ones in `ipmi_sim`, and dead ones."""
 
-from __future__ import annotations
-
 import resource
 import secrets
 import socket
@@ -11,8 +9,6 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
-
-__all__ = ["PORT", "USER", "Rack", "Target", "targets"]
 
 PORT, USER = 6230, "admin"
 _PING = bytes.fromhex("0600ff06000011be80000000")
@@ -158,7 +154,8 @@ class Rack:
 
     def _start_dead(self) -> None:
         # Imported here: the client's process, whose start is measured, has no use for a BMC.
-        from lab.bmc.responder import Behaviour, Responder, UdpServer
+        from lab.bmc.responder import Responder, UdpServer
+        from lab.bmc.session import Behaviour
 
         server = UdpServer()
         self._running.callback(server.close)

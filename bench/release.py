@@ -1,7 +1,5 @@
 """Benchmark of the release of one changed line of Wagtail, beside Docker's own commands (`make bench-release`)."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

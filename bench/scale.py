@@ -1,7 +1,5 @@
 """Benchmark of large stacks, whose hosts are on hold and therefore exist only in the settings (`make bench-scale`)."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

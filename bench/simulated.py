@@ -1,7 +1,5 @@
 """Cost of a rolling change and of `status` with many active hosts, in the simulator (`make bench-simulated`)."""
 
-from __future__ import annotations
-
 import resource
 import sys
 from collections.abc import Callable

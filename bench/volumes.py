@@ -1,7 +1,5 @@
 """Benchmark of the downtime of a service whose volume moves, on a lab of its own (`make bench-volumes`)."""
 
-from __future__ import annotations
-
 import os
 import sys
 from ipaddress import IPv4Address, IPv4Network

@@ -3,8 +3,6 @@
 `internal/` decides which resources a host and a cluster have.
 """
 
-from metalswarm.compat.modules import redirect_package
 from metalswarm.local.workstation import refuse_windows
 
 refuse_windows()
-redirect_package(__name__)

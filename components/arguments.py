@@ -1,7 +1,5 @@
 """Types of the settings, for programs that give them in Python. `python -m tools arguments` writes this file."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, Literal, Required, TypedDict
 

@@ -1,7 +1,5 @@
 """Connection of Pulumi's plugin `command` to a host, for resources of your own."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """The program of a stack: reads its settings and registers the resources of every host and cluster."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Callable

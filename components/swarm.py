@@ -1,7 +1,5 @@
 """Swarm: a Docker Swarm with its Consul datacenter, for programs that describe their servers in Python."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Unpack

@@ -1,7 +1,5 @@
 """Virtual lab as one object: start, stop, its hosts, and the inventory that describes it."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal
@@ -30,8 +28,6 @@ from lab.router import ensure_router, remove_router
 from lab.spec import LabError, LabSpec, lab_file, read_lab, refuse_other_lab, write_lab
 from lab.switch import ensure_switch, remove_switch
 from metalswarm.wait import Run
-
-__all__ = ["Lab", "Part"]
 
 _PROGRAMS = ("ipmi_sim", "lab.bmc.service", "lab.machine.mainboard", "lab.mirror", "lab.router")
 """Programs and Python modules of a lab's daemons."""

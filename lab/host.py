@@ -1,7 +1,5 @@
 """Host of a lab: power, cables, boot device, faults, and scripts over SSH."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 from collections.abc import Iterable
@@ -20,8 +18,6 @@ from lab.machine.power import is_on, pull_power
 from lab.network import set_cable, set_flapping
 from lab.spec import HostSpec, LabError, LabSpec
 from metalswarm.wait import Pending, Run, wait_until
-
-__all__ = ["SSH_OPTIONS", "HostStatus", "LabHost", "run_script"]
 
 # Faults change host keys, so the lab does not check them.
 SSH_OPTIONS = (

@@ -1,7 +1,5 @@
 """Base systems of the hosts, each made once with mmdebstrap: the lower layer of every host's disk."""
 
-from __future__ import annotations
-
 import hashlib
 import shutil
 import subprocess
@@ -11,8 +9,6 @@ from lab.process import locked, made_once, namespaced, run
 from lab.sources import machine_source
 from lab.spec import LabError, System
 from metalswarm.wait import Run
-
-__all__ = ["MIRROR", "ensure_image", "image_key", "image_path", "remove_image"]
 
 MIRROR = "http://mirror.invalid"
 """URL of the lab's mirror in an image; an install replaces it."""

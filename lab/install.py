@@ -1,7 +1,5 @@
 """Requirements of a lab on this machine: Debian packages and downloads."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess
@@ -16,8 +14,6 @@ from lab.mirror import ensure_packages, ensure_program
 from lab.process import made_once, output, run
 from lab.spec import LabError, System
 from metalswarm.wait import Run
-
-__all__ = ["docker_cli", "docker_compose", "fill_cache", "install", "install_packages", "missing"]
 
 _NEEDED = {
     "curl": ("curl",),

@@ -1,7 +1,5 @@
 """Downloads the package with the newest Linux source of Debian's backports into a directory, and prints its name."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -3,8 +3,6 @@
 `python -m lab.mirror ADDRESS PORT DIRECTORY` serves a folder at one address.
 """
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import os
@@ -25,19 +23,6 @@ from lab.registry import MANIFEST, write_registry
 from lab.sources import machine_source
 from lab.spec import LabError, LabSpec, System
 from metalswarm.wait import Pending, Run, wait_until
-
-__all__ = [
-    "CONSUL_VERSION",
-    "ensure_mirror",
-    "ensure_packages",
-    "ensure_program",
-    "fill_mirror",
-    "index_repository",
-    "mirror_answers",
-    "mirror_daemon",
-    "offer",
-    "supplied_consul",
-]
 
 CONSUL_VERSION = "1.15.4"
 _STACKENGINE_VERSION = "1.0.0"

@@ -1,7 +1,5 @@
 """Programs for modern hosts: Docker Engine 29, containerd 2, uutils and sudo-rs."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from collections.abc import Iterator, Sequence
@@ -16,8 +14,6 @@ from lab.process import made_once, output, put_link
 from lab.sources import download_packages
 from lab.spec import LabSpec, System
 from metalswarm.wait import Run
-
-__all__ = ["ENGINE_PACKAGES", "download_testing", "install_newest_engine", "make_modern"]
 
 ENGINE_PACKAGES = ("docker.io", "docker-cli", "containerd", "runc", "tini-static")
 

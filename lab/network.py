@@ -4,15 +4,11 @@ This machine's packet filter, forwarding and bridge-netfilter settings do not af
 bridge in another namespace. A host is connected when its system starts (lab/machine/system.py).
 """
 
-from __future__ import annotations
-
 import json
 
 from lab.process import Daemon, output
 from lab.spec import HostSpec, LabError, LabSpec
 from metalswarm.wait import Run
-
-__all__ = ["BRIDGE", "ensure_network", "network_up", "remove_network", "set_cable", "set_flapping"]
 
 BRIDGE = "switch"
 _UPLINK = "uplink"

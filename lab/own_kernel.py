@@ -1,7 +1,5 @@
 """Kernel and base system for hosts with their own kernel: Debian's User-mode Linux, and the lab's image with Docker."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Programs on this machine, in the foreground and as daemons, and files that several processes share."""
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os
@@ -15,19 +13,6 @@ from typing import IO
 
 from lab.spec import CHECKOUT, LabError
 from metalswarm.wait import Deadline, Pending, Run, wait_until
-
-__all__ = [
-    "Daemon",
-    "ProcessId",
-    "locked",
-    "made_once",
-    "namespaced",
-    "output",
-    "put_link",
-    "replace_file",
-    "run",
-    "running",
-]
 
 # Arguments: RECORD LOG PROGRAM [ARGUMENT...]. The process writes its pid and start time before it becomes PROGRAM:
 # if the starter is killed at any moment, the record still names the daemon.

@@ -1,13 +1,9 @@
 """Register of the labs that are up on this machine: the folder of each, and the kernel limit that all need."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from lab.process import locked
 from lab.spec import LabError, LabSpec, lab_file
-
-__all__ = ["add_lab", "other_lab", "remove_lab"]
 
 # Each host runs an init system and perhaps an engine, all as root of this machine. The kernel allows root 128 inotify
 # instances; some dozen processes more and services fail to start without a visible reason.

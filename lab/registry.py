@@ -3,8 +3,6 @@
 Source: OCI distribution specification, and Docker's image manifest, version 2, schema 2.
 """
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import io
@@ -18,8 +16,6 @@ from typing import Any
 
 from lab.process import output
 from lab.spec import LabError
-
-__all__ = ["MANIFEST", "busybox_root", "write_image", "write_registry"]
 
 MANIFEST = "application/vnd.docker.distribution.manifest.v2+json"
 _CONFIG = "application/vnd.docker.container.image.v1+json"

@@ -6,8 +6,6 @@ namespaces behind it. This machine reaches each host at its address in the lab's
 `python -m lab.router DIRECTORY` delays the packets that are routed into the interface `delay`.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import select
@@ -23,8 +21,6 @@ from lab.network import BRIDGE
 from lab.process import Daemon, output
 from lab.spec import HostSpec, LabSpec, public_interface
 from metalswarm.wait import Run
-
-__all__ = ["ROUND_TRIP", "Visitor", "bridge_of", "ensure_router", "link_of", "remove_router"]
 
 ROUND_TRIP = 0.040
 """Seconds between any two hosts."""

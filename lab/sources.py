@@ -1,7 +1,5 @@
 """Apt sources for the systems of the hosts."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess
@@ -12,8 +10,6 @@ from tempfile import TemporaryDirectory
 
 from lab.process import namespaced, output
 from lab.spec import System
-
-__all__ = ["DebianSource", "choose_source", "default_source", "download_packages", "machine_source"]
 
 # Ubuntu's apt neither lists Debian's archives nor trusts their keys; the lab installs the package with the keys.
 _KEYS = "[signed-by=/usr/share/keyrings/debian-archive-keyring.gpg]"

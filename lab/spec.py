@@ -1,7 +1,5 @@
 """Description of a lab: the names, addresses and paths of its hosts, and the file that keeps it."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os
@@ -14,22 +12,6 @@ from pathlib import Path
 
 from metalswarm.errors import InputError, MetalError
 from metalswarm.local.workstation import user_cache
-
-__all__ = [
-    "CHECKOUT",
-    "NAME",
-    "Firmware",
-    "HostSpec",
-    "LabError",
-    "LabSpec",
-    "System",
-    "lab_file",
-    "lab_names",
-    "public_interface",
-    "read_lab",
-    "refuse_other_lab",
-    "write_lab",
-]
 
 CHECKOUT = Path(__file__).resolve().parent.parent
 NAME = re.compile(r"[a-z][a-z0-9]{0,7}")

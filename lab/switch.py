@@ -4,8 +4,6 @@ Untagged frames reach the lab's bridge. Each machine has one LACP group, which f
 machine does not speak LACP, and carries all VLANs with an MTU of 9000.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from lab.machine.traits import Trait, has_trait
@@ -13,8 +11,6 @@ from lab.network import BRIDGE
 from lab.process import Daemon, output
 from lab.spec import HostSpec, LabSpec
 from metalswarm.wait import Run
-
-__all__ = ["ensure_switch", "plug_script", "port_of", "remove_switch"]
 
 _SCHEMA = "/usr/share/openvswitch/vswitch.ovsschema"
 _UNTAGGED = "untagged"

@@ -2,8 +2,6 @@
 VLAN driver.
 """
 
-from __future__ import annotations
-
 import fcntl
 import select
 import socket
@@ -16,8 +14,6 @@ from io import FileIO
 from lab.network import BRIDGE
 from lab.process import output
 from lab.spec import LabSpec
-
-__all__ = ["vlan_interface"]
 
 # From linux/if_tun.h.
 _TUNSETIFF, _IFF_TAP, _IFF_NO_PI = 0x400454CA, 0x0002, 0x1000

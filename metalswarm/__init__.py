@@ -1,12 +1,8 @@
 """Bare metal as a Pulumi diff: powered-off servers to a running Docker Swarm."""
 
-from __future__ import annotations
-
 import sys
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
-
-from metalswarm.compat.modules import accept_moved_modules
 
 if TYPE_CHECKING:
     from metalswarm.components.program import run
@@ -16,8 +12,6 @@ if TYPE_CHECKING:
 __all__ = ["ConsulCluster", "DockerHost", "StackEngine", "Swarm", "SwarmCluster", "run"]
 
 _MODULES = {**dict.fromkeys(__all__, "public"), "Swarm": "swarm", "run": "program"}
-
-accept_moved_modules()
 
 
 def _component(name: str) -> Any:

@@ -1,13 +1,9 @@
 """Actions that a preview announces and an update records: all that interrupts a service or cannot be undone."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from fnmatch import fnmatchcase
-
-__all__ = ["Action", "Line", "Verb", "announced", "named", "on_hosts"]
 
 
 class Verb(StrEnum):

@@ -1,31 +1,9 @@
 """Commands that the advice of an error names, complete as a person types them."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
-
-__all__ = [
-    "UP",
-    "Problem",
-    "by_bmc",
-    "clock_wrong",
-    "continue_or_read_log",
-    "disk_full",
-    "disk_read_only",
-    "first_boot_late",
-    "lock_held",
-    "naming_program",
-    "naming_stack",
-    "not_root",
-    "on_host",
-    "quorum_lost",
-    "refresh_docker",
-    "restart_docker",
-    "unreachable_leaver",
-]
 
 UP = "run `pulumi up --refresh`"
 """The state does not know what happened since the last update, so an update without a refresh would change nothing."""

@@ -1,7 +1,5 @@
 """Context of every operation: settings, secrets, connections, cancellation and progress."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
@@ -23,8 +21,6 @@ if TYPE_CHECKING:
     from metalswarm.bmc.password_journal import Records
     from metalswarm.bmc.pool import BmcPool
     from metalswarm.ssh.pool import SshPool, Suspicion
-
-__all__ = ["Context", "FencedHost", "Fencing"]
 
 
 @runtime_checkable

@@ -1,28 +1,9 @@
 """Errors that say what failed, what was tried, what was seen and what to do next."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from enum import StrEnum
 from itertools import groupby
-
-__all__ = [
-    "BUSY_CODES",
-    "SILENT",
-    "BmcError",
-    "BmcFault",
-    "Cancelled",
-    "ClusterError",
-    "HostError",
-    "HostFault",
-    "InputError",
-    "Late",
-    "MetalError",
-    "PlanRefused",
-    "SettingsError",
-]
-
 
 BUSY_CODES = (0xC0, 0xC3, 0xD1, 0xD2, 429, 502, 503, 504)
 """Answers of a BMC that cannot do now what is asked: IPMI completion codes and HTTP statuses."""

@@ -1,16 +1,11 @@
 """Locks for changes of a cluster."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 
 from metalswarm.context import Context
 from metalswarm.wait import Deadline, Limit, Pending, wait_until
-
-__all__ = ["between_releases", "cluster_lock", "timeout"]
-
 
 _guard = threading.Lock()
 _locks: dict[tuple[str, str], threading.Lock] = {}

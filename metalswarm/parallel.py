@@ -1,7 +1,5 @@
 """Calls to many hosts at the same time. Each call brings its own deadline, and ends when its run is cancelled."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager

@@ -8,8 +8,6 @@ import errno
 import stat
 from pathlib import Path
 
-__all__ = ["is_dir", "is_file", "path_exists"]
-
 _MISSING = (errno.ENOENT, errno.ENOTDIR, errno.ELOOP)
 
 

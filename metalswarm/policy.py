@@ -1,7 +1,5 @@
 """Facts about an update for policies of Pulumi: the settings, and the hosts that it reinstalls."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any

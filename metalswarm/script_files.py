@@ -1,7 +1,5 @@
 """The text of shell scripts that are files of this package."""
 
-from __future__ import annotations
-
 import re
 from importlib.resources import files
 from pathlib import Path

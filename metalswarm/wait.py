@@ -1,7 +1,5 @@
 """Waits with a deadline, progress lines and cancellation; all waits of Metalswarm use this module."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Sequence
@@ -10,9 +8,6 @@ from typing import Any
 
 from metalswarm.actions import Action
 from metalswarm.errors import Cancelled, ClusterError, HostError, HostFault, MetalError
-
-__all__ = ["LOOK_SECONDS", "Deadline", "Limit", "Pending", "Progress", "Run", "spell_seconds", "wait_until"]
-
 
 # Timeout of a single check. A running host answers in well under a second.
 LOOK_SECONDS = 15.0

@@ -1,7 +1,5 @@
 """Removal of what a killed run has left. Up to release 4067d1b, this resource stored the settings, hence its name."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from typing import Any
 
@@ -20,8 +18,6 @@ from metalswarm.cluster.preview import names_in_short
 from metalswarm.runtime.provider import leftovers
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.spec import Fleet
-
-__all__ = ["AppliedSettings"]
 
 
 class _Provider(ResourceProvider):

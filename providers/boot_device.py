@@ -1,7 +1,5 @@
 """BootDevice: the first resource of a host; boots the installation of each new generation."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -27,8 +25,6 @@ from metalswarm.settings.sections.installation import InstallSpec
 
 if TYPE_CHECKING:
     from metalswarm.machine.records import Entry
-
-__all__ = ["BootDevice", "machine_spec"]
 
 
 class BootDeviceProvider(HostResource):

@@ -1,7 +1,5 @@
 """BootService: the host of a provisioning network that installs systems."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Any
 
@@ -16,9 +14,6 @@ from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.sections.installation import BootSpec, System
 from metalswarm.settings.spec import Fleet
 from metalswarm.wait import Run
-
-__all__ = ["BootService"]
-
 
 # Images that states of earlier versions name, and the systems that have other ones now.
 _REPLACED = {

@@ -1,7 +1,5 @@
 """ClusterIdentity: the UUID and CA certificate of a cluster, derived from the stack's seed. It stores no secret."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pulumi
@@ -11,9 +9,7 @@ from metalswarm.consul.plan import lowered, raised
 from metalswarm.providers.resource import HostResource
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.secrets.seeds import split_number
-from metalswarm.settings.spec import Identity
-
-__all__ = ["ClusterIdentity"]
+from metalswarm.settings.sections.swarm import Identity
 
 
 class ClusterIdentityProvider(HostResource):

@@ -1,7 +1,5 @@
 """ConsulMember: the Consul agent of a host. The host joins Consul before the swarm, and leaves it after the swarm."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
@@ -18,8 +16,6 @@ from metalswarm.providers.properties import spec_of
 from metalswarm.providers.resource import HostResource
 from metalswarm.runtime.provider.process import process
 
-__all__ = ["ConsulMember"]
-
 
 class ConsulMemberProvider(HostResource):
     inputs = MemberSpec
@@ -35,8 +31,9 @@ class ConsulMemberProvider(HostResource):
         return f"{props['parent_id']}/consul/{props['cluster']}"
 
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
+        from metalswarm.cluster.rollout_state.trials import Layer
         from metalswarm.consul.join import ensure_member
-        from metalswarm.rollout.rolling import Layer, rolling
+        from metalswarm.rollout.rolling import rolling
 
         ctx, spec = process.ctx(str(props["owner"])), spec_of(MemberSpec, props)
         if not before.get("node_id"):

@@ -1,7 +1,5 @@
 """DockerEngine: a Docker Engine with a fixed version and mutual TLS on one ready host."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any
@@ -18,8 +16,6 @@ from metalswarm.providers.features import FeatureResource
 from metalswarm.providers.properties import pinned_access, spec_of
 from metalswarm.runtime.provider.process import process
 
-__all__ = ["DockerEngine"]
-
 
 class DockerEngineProvider(FeatureResource):
     inputs = EngineSpec
@@ -35,8 +31,9 @@ class DockerEngineProvider(FeatureResource):
         return f"{props['parent_id']}/docker/{props['authority'] or '-'}"
 
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
+        from metalswarm.cluster.rollout_state.trials import Layer
         from metalswarm.docker.engine import ensure_engine
-        from metalswarm.rollout.rolling import Layer, rolling
+        from metalswarm.rollout.rolling import rolling
 
         ctx, spec = process.ctx(str(props["owner"])), spec_of(EngineSpec, props)
         with rolling(ctx, spec.host, spec.access, Layer.ENGINE) as disrupt:

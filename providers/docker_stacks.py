@@ -1,7 +1,5 @@
 """DockerStacks: all Docker stacks of a cluster, because one may need the networks or ports of another."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager
@@ -27,8 +25,6 @@ from metalswarm.providers.resource import HostResource
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.server.unfinished import Unfinished
 from metalswarm.volumes.previews.announce import describe_binding
-
-__all__ = ["DockerStacks"]
 
 
 class DockerStacksProvider(HostResource):

@@ -1,7 +1,5 @@
 """The base class of the resources that store host features."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

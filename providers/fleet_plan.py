@@ -1,7 +1,5 @@
 """FleetPlan: the settings of all clusters and hosts, checked in the preview before a change could lose anything."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping
 from contextlib import AbstractContextManager, nullcontext
@@ -61,8 +59,6 @@ from metalswarm.settings.spec import Fleet
 if TYPE_CHECKING:
     from metalswarm.context import Context
     from metalswarm.deployment.refusals import LastStacks
-
-__all__ = ["FleetPlan"]
 
 
 class FleetPlanProvider(HostResource):

@@ -1,7 +1,5 @@
 """Barriers: other resources depend on one of these instead of on every host of a control plane."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pulumi
@@ -12,8 +10,6 @@ from metalswarm.local.manual import manual
 from metalswarm.providers.resource import HostResource
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.secrets.seeds import rotation_number, seed_name, split_number
-
-__all__ = ["ConsulFormed", "RingFormed", "SwarmFormed"]
 
 _OLD_CA = "old_ca"
 

@@ -1,7 +1,5 @@
 """Hook: a command that runs on one host after it is ready, after it joins its cluster, or before it leaves."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pulumi
@@ -19,8 +17,6 @@ from metalswarm.providers.properties import incarnation_of, pinned_access
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.codec import decode
 from metalswarm.settings.spec import HookSpec
-
-__all__ = ["Hook"]
 
 
 class HookProvider(FeatureResource):

@@ -1,7 +1,5 @@
 """HostReady: a host that answers, is the right machine, meets the requirements and has the stack's ownership marker."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -23,7 +21,6 @@ if TYPE_CHECKING:
     from metalswarm.context import Context
     from metalswarm.settings.access import Access
 
-__all__ = ["HostReady"]
 
 _LOOK_AGAIN = "run `metalswarm status`, which looks at it again and names the cure"
 

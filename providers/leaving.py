@@ -1,7 +1,5 @@
 """Departure of a host from its swarm when one of its resources is deleted."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from contextlib import ExitStack
 from pathlib import Path
@@ -15,10 +13,9 @@ from metalswarm.runtime.provider.process import process
 
 if TYPE_CHECKING:
     from metalswarm.context import Context
-    from metalswarm.settings.spec import ClusterSpec, Identity
+    from metalswarm.settings.sections.swarm import Identity
+    from metalswarm.settings.spec import ClusterSpec
     from metalswarm.swarm.spec import NodeSpec
-
-__all__ = ["await_successors", "cluster_is_destroyed", "last_is_given_up", "leave_swarm"]
 
 
 def cluster_is_destroyed(ctx: Context, props: dict[str, Any]) -> bool:
@@ -75,7 +72,7 @@ def leave_swarm(
     :param spec: spec of the SwarmNode; None when another resource of the host is deleted.
     """
     from metalswarm.features.service import leave_service, returning_on_failure
-    from metalswarm.settings.spec import SwarmSpec
+    from metalswarm.settings.sections.swarm import SwarmSpec
     from metalswarm.swarm.membership.leave import ensure_removed
     from metalswarm.swarm.plan import Role
     from metalswarm.swarm.record import ReachedRecord

@@ -1,7 +1,5 @@
 """ManagerNode: the container manager on one node."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 
@@ -13,8 +11,6 @@ from metalswarm.providers.properties import spec_of
 from metalswarm.providers.resource import HostResource
 from metalswarm.runtime.provider.process import process
 from metalswarm.stackengine.spec import ManagerNodeSpec
-
-__all__ = ["ManagerNode"]
 
 
 class ManagerNodeProvider(HostResource):

@@ -1,15 +1,11 @@
 """Joins and departures, as resources report them to the host features."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 
 from metalswarm.features.contract import MemberChange
 from metalswarm.runtime.command.state_members import read_members
 from metalswarm.runtime.provider.process import process
-
-__all__ = ["admit_host", "dismiss_host"]
 
 _OF_MEMBERSHIP = ("access", "assignment", "features", "network")
 

@@ -1,7 +1,5 @@
 """PortainerEnvironment: the cluster as Portainer shows it. Unlike `DockerStacks`, it waits for every node's role."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pulumi
@@ -9,8 +7,6 @@ from pulumi.dynamic import CheckResult, Resource
 
 from metalswarm.providers.resource import HostResource
 from metalswarm.runtime.provider.process import process
-
-__all__ = ["PortainerEnvironment"]
 
 
 class PortainerEnvironmentProvider(HostResource):

@@ -1,7 +1,5 @@
 """Power: the power state of one host."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pulumi
@@ -14,8 +12,6 @@ from metalswarm.providers.boot_device import machine_spec
 from metalswarm.providers.properties import incarnation_of
 from metalswarm.providers.resource import HostResource
 from metalswarm.runtime.provider.process import process
-
-__all__ = ["Power"]
 
 
 class PowerProvider(HostResource):

@@ -1,7 +1,5 @@
 """Values that providers read from the inputs and outputs of their resources."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any, TypeVar
 

@@ -1,7 +1,5 @@
 """Rebalance: spreads services over new workers, if the settings ask for it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pulumi
@@ -9,8 +7,6 @@ from pulumi.dynamic import Resource
 
 from metalswarm.providers.resource import HostResource
 from metalswarm.runtime.provider.process import process
-
-__all__ = ["Rebalance"]
 
 
 class RebalanceProvider(HostResource):

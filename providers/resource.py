@@ -1,7 +1,5 @@
 """The base class of all resources. Outputs repeat the inputs, previews do no I/O, and hosts on hold are not changed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import TYPE_CHECKING, Any, ClassVar, Literal

@@ -1,7 +1,5 @@
 """SwarmNode: the swarm membership of a host, which joins after it is in Consul and is drained before it leaves."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
 from dataclasses import replace
@@ -17,8 +15,6 @@ from metalswarm.providers.resource import HostResource
 from metalswarm.rollout.change import joins_again
 from metalswarm.runtime.provider.process import process
 from metalswarm.swarm.spec import MEMBER, NodeSpec, may_displace_tasks
-
-__all__ = ["SwarmNode"]
 
 
 class SwarmNodeProvider(HostResource):
@@ -38,9 +34,10 @@ class SwarmNodeProvider(HostResource):
         return found
 
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
+        from metalswarm.cluster.rollout_state.trials import Layer
         from metalswarm.features.service import enter_service, finish_demotion, leave_service, returning_on_failure
         from metalswarm.locks import between_releases
-        from metalswarm.rollout.rolling import Layer, rolling
+        from metalswarm.rollout.rolling import rolling
         from metalswarm.swarm.membership.join import ensure_node
         from metalswarm.swarm.record import ReachedRecord
         from metalswarm.volumes.updating.update import ClusterVolumes

@@ -1,15 +1,11 @@
 """SwarmReady: a resource of a program's `Swarm` for which its other resources can wait."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pulumi
 from pulumi.dynamic import ConfigureRequest, CreateResult, DiffResult, Resource, ResourceProvider
 
 from metalswarm.runtime.provider.process import process
-
-__all__ = ["SwarmReady"]
 
 
 class SwarmReadyProvider(ResourceProvider):

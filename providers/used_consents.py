@@ -1,7 +1,5 @@
 """UsedConsents: the last resource of the program, which stores the consents that a successful update has used up."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pulumi
@@ -9,8 +7,6 @@ from pulumi.dynamic import CheckResult, CreateResult, DiffResult, Resource, Reso
 
 from metalswarm.runtime.provider.destroying import prepare_destroy
 from metalswarm.runtime.provider.process import process
-
-__all__ = ["UsedConsents"]
 
 
 class UsedConsentsProvider(ResourceProvider):

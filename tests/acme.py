@@ -1,7 +1,5 @@
 """Pebble, an ACME server for tests, with a DNS server of its own, and a client that verifies its certificates."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

@@ -9,8 +9,6 @@ import sys
 import sysconfig
 from pathlib import Path
 
-__all__ = ["CHECKOUT", "build", "copy_sources", "install", "make_environment"]
-
 CHECKOUT = Path(__file__).resolve().parents[1]
 _PROGRAM = ("components", "lab", "metalswarm", "providers", "pyproject.toml", "schema", "tools")
 _PAGES = ("CHANGELOG.md", "CONTRIBUTING.md", "README.md", "SECURITY.md")

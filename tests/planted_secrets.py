@@ -3,8 +3,6 @@
 Each secret has a token like `planted4dotenv`, which no quoting changes, so one pattern finds every leak.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Plugin that puts each test into one suite, and writes the files that the test runner reads."""
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

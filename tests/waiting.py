@@ -1,7 +1,5 @@
 """Waiting in tests: for a condition, with a deadline, never by the clock alone."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable
@@ -10,8 +8,6 @@ from pathlib import Path
 
 from metalswarm.errors import MetalError
 from metalswarm.wait import Pending, Run, wait_until
-
-__all__ = ["Clock", "gone", "hurried", "wait_for"]
 
 
 def wait_for(what: str, holds: Callable[[], bool], *, seconds: float = 60, interval: float = 0.05) -> None:

@@ -1,7 +1,5 @@
 """A receiver for the messages and heartbeats of `notify`."""
 
-from __future__ import annotations
-
 import json
 import threading
 from dataclasses import dataclass

@@ -13,8 +13,6 @@ docs/benchmarks.md. `local` needs only the steps with a goal for that, and also 
 `.metalswarm/bench-traces` has the time of each round trip, and samples for `perf report --sort comm -i FILE`.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

@@ -1,7 +1,5 @@
 """A delay between this machine and the hosts of a lab. The hosts stay close to each other and to their mirror."""
 
-from __future__ import annotations
-
 import shutil
 import socket
 import subprocess
@@ -16,8 +14,6 @@ from lab.network import BRIDGE
 from lab.process import output, run
 from lab.spec import LabError, LabSpec
 from tests.waiting import wait_for
-
-__all__ = ["distance", "round_trip"]
 
 _PACKAGES = ("vde-wirefilter", "vde-switch")
 _TABLE = "4343"

@@ -1,7 +1,5 @@
 """Virtual servers of the benchmark: bare ones at its start, and members of a cluster after each step."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Callable, Iterator
@@ -19,8 +17,6 @@ from lab.spec import CHECKOUT, LabError, LabSpec
 from metalswarm.wait import Pending, Run, wait_until
 from tests.lab.fleets import reinstall
 from tests.waiting import wait_for
-
-__all__ = ["SPEC", "BareHosts", "Members", "check"]
 
 SPEC = LabSpec(
     name="benans",

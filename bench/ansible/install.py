@@ -1,7 +1,5 @@
 """Ansible in a Python environment of its own, with pinned versions."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import venv
@@ -12,8 +10,6 @@ from importlib.metadata import version
 from pathlib import Path
 
 from tools.cache import ROOT
-
-__all__ = ["CORE", "DISTRIBUTION", "MITOGEN", "Ansible", "AnsibleMissing", "ensure_ansible"]
 
 CORE, DISTRIBUTION, MITOGEN = "ansible-core 2.22.1", "ansible 15.1.0", "Mitogen 0.3.54"
 _COLLECTIONS = ("community/docker", "community/general", "community/library_inventory_filtering_v1")

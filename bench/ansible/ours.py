@@ -1,7 +1,5 @@
 """`pulumi up` of the checkout's own program, for the cluster of the benchmark."""
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from pathlib import Path
@@ -12,8 +10,6 @@ from bench.scale import empty_stack
 from lab.api import Lab
 from tests.lab.stack import LabStack, fleet_document
 from tools.pulumi import pulumi
-
-__all__ = ["Ours", "measure_start"]
 
 
 def measure_start(folder: Path) -> list[float]:

@@ -1,15 +1,11 @@
 """Processor time of this machine, divided between the hosts of a lab and everything else."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import dataclass
 from pathlib import Path
 
 from lab.machine.system import cgroups_of
 from lab.spec import LabError, LabSpec
-
-__all__ = ["Used", "read_used"]
 
 
 @dataclass(frozen=True)

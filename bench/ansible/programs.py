@@ -1,7 +1,5 @@
 """Processor time of a lab's hosts by program. perf takes samples, so it also finds processes that end at once."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from collections import Counter
@@ -13,8 +11,6 @@ from pathlib import Path
 from lab.install import install_packages
 from lab.process import output
 from lab.spec import LabError, LabSpec
-
-__all__ = ["by_family", "parse_samples", "read_samples", "sampling"]
 
 _PERIOD_NANOSECONDS = 2_000_000
 # Patterns for the names of threads; the first match counts. Until exec, systemd's children are "8" or "(dockerd)".

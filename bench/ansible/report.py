@@ -1,7 +1,5 @@
 """Results of the comparison with Ansible, as a table and as a section of docs/benchmarks.md."""
 
-from __future__ import annotations
-
 import statistics
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -11,21 +9,6 @@ from bench.ansible.processor import Used
 from bench.ansible.programs import by_family
 from bench.ansible.steps import MAIN_STEPS, RACK_STEPS, STEPS, Step
 from bench.figures import Figure, Headline, goal_table, markdown, median_and_range, table_of
-
-__all__ = [
-    "SUMMARY",
-    "Measured",
-    "destroy_report",
-    "distance_table",
-    "floor_table",
-    "headlines",
-    "program_table",
-    "rack_report",
-    "report",
-    "summary",
-    "table",
-    "with_summary",
-]
 
 
 @dataclass

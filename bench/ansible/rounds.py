@@ -1,7 +1,5 @@
 """Rounds of the benchmark: each starts with bare hosts, and lets one tool run the steps."""
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext
@@ -20,8 +18,6 @@ from bench.ansible.steps import Cluster, Step
 from bench.ansible.theirs import Theirs
 from bench.figures import Figure, say
 from lab.api import Lab
-
-__all__ = ["TRACES", "Player", "bare_hosts", "measure_destroy", "take_turns"]
 
 TRACES = SPEC.directory.with_name("bench-traces")
 """Folder with the round trips and perf's samples of each step, for finding where the time goes."""

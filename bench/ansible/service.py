@@ -1,7 +1,5 @@
 """Service with a replica in each pool, and a client that asks for it all the time."""
 
-from __future__ import annotations
-
 import http.client
 import threading
 from collections.abc import Iterator
@@ -12,8 +10,6 @@ from bench.ansible.steps import MANAGERS, Cluster
 from lab.api import Lab
 from lab.host import run_script
 from tests.waiting import wait_for
-
-__all__ = ["Requests", "served"]
 
 _PORT = 8088
 _PAUSE = 0.1

@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 
-__all__ = ["MAIN_STEPS", "MANAGERS", "RACK_STEPS", "STEPS", "Cluster", "Step"]
-
 MANAGERS = ("n1", "n2", "n3")
 
 

@@ -1,7 +1,5 @@
 """The Ansible playbook in `playbook/`, for the cluster of the benchmark."""
 
-from __future__ import annotations
-
 import json
 import ssl
 import time
@@ -16,8 +14,6 @@ from bench.ansible.steps import MANAGERS, Cluster, Step
 from lab.api import Lab
 from lab.host import run_script
 from tests.lab.stack import fleet_document
-
-__all__ = ["Theirs"]
 
 _PLAYBOOK = Path(__file__).parent / "playbook"
 _LONGEST = 900.0

@@ -1,7 +1,5 @@
 """Benchmark of an application's release, preview and image transfer, on a lab of its own (`make bench-daily`)."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

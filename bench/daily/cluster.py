@@ -1,7 +1,5 @@
 """A manager and a worker with many small applications, each in a Docker stack."""
 
-from __future__ import annotations
-
 import subprocess
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The bytes that hosts receive for one changed line in a large image, without a registry."""
 
-from __future__ import annotations
-
 import random
 import tempfile
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The preview of a new image tag, in projects with many Docker stacks and with one."""
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Sequence
 from dataclasses import replace

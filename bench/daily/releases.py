@@ -1,7 +1,5 @@
 """A new image tag for one service, by `pulumi up` and by Docker's own command."""
 
-from __future__ import annotations
-
 import shlex
 import time
 from collections.abc import Sequence

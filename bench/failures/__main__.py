@@ -1,7 +1,5 @@
 """Benchmark of a site with a bound and with a replicated database, through failures (`make bench-failures`)."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

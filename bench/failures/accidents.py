@@ -1,7 +1,5 @@
 """Failures that end without a person: the power, the network or Consul returns."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Planned changes. The update is the event itself, so it does not count as a command."""
 
-from __future__ import annotations
-
 from bench.failures.observation import Observation
 from bench.failures.sites import BOUND, TwoSites
 from tests.lab.labs import host_identity

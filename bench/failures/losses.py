@@ -1,7 +1,5 @@
 """Failures after which a person restores a backup, with the commands of the manual."""
 
-from __future__ import annotations
-
 import copy
 import re
 import shutil

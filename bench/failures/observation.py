@@ -1,7 +1,5 @@
 """The measurement of one failure: what the clients get, and what a person types."""
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Failures of the replicated database in which a server is only half dead. The bound database is a bystander."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 
 from bench.failures.observation import Observation

@@ -1,7 +1,5 @@
 """Steps before a failure, which give its victim the roles whose loss hurts most."""
 
-from __future__ import annotations
-
 from bench.failures.sites import TwoSites
 from tests.lab.floating import holders
 from tests.lab.replicated.site import HOSTS, others

@@ -1,7 +1,5 @@
 """Two copies of Miniflux on three managers: one with a bound database, and one with `examples/postgres`."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import shutil

@@ -1,7 +1,5 @@
 """The table of failures in the manual. No I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 One plan and one summary cover all hosts, so no component can register its resources by itself.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os
@@ -38,8 +36,6 @@ from metalswarm.settings.reading.in_code import COMPONENT_TYPE, gives_hosts, who
 from metalswarm.settings.reading.in_components import Declared, Kind, components_document
 from metalswarm.settings.secrets.secrecy import Secrecy
 from metalswarm.settings.spec import Fleet
-
-__all__ = ["Component"]
 
 # Seconds until the wait for arguments that are outputs of other resources is reported, and until it fails.
 _QUIET, _TIMEOUT = 30.0, 1800.0

@@ -1,7 +1,5 @@
 """ConsulCluster: the Consul datacenter of a cluster, formed before its swarm."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 import pulumi
@@ -16,8 +14,6 @@ from metalswarm.providers.hook import Hook
 from metalswarm.providers.host_ready import HostReady
 from metalswarm.settings.codec import encode
 from metalswarm.settings.spec import ClusterSpec, Fleet
-
-__all__ = ["ConsulCluster"]
 
 
 class ConsulCluster(pulumi.ComponentResource):

@@ -1,7 +1,5 @@
 """DockerHost: a ready host with a pinned Docker Engine behind mutual TLS."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import pulumi
@@ -12,8 +10,6 @@ from metalswarm.providers.docker_engine import DockerEngine
 from metalswarm.providers.hook import Hook
 from metalswarm.providers.host_ready import HostReady
 from metalswarm.settings.spec import Fleet, HostSpec
-
-__all__ = ["DockerHost"]
 
 
 class DockerHost(pulumi.ComponentResource):

@@ -1,7 +1,5 @@
 """Provider of `pulumi_docker` for a cluster, for resources of your own."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
@@ -18,8 +16,6 @@ if TYPE_CHECKING:
     from pulumi_docker import Provider
 
     from metalswarm.docker.access import ApiAccess
-
-__all__ = ["docker_access", "docker_provider"]
 
 
 def docker_access(cluster: ClusterSpec, fleet: Fleet, formed: pulumi.CustomResource) -> pulumi.Output[ApiAccess]:

@@ -1,7 +1,5 @@
 """Registration of all components of a stack."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -33,8 +31,6 @@ from metalswarm.settings.codec import plain_values
 from metalswarm.settings.reading.in_components import Kind
 from metalswarm.settings.secrets.secrecy import Secrecy
 from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec, Moment
-
-__all__ = ["SWARM", "BuiltFleet", "Waits", "build_fleet"]
 
 SWARM = "metalswarm:index:Swarm"
 """Type of the component that holds those of a cluster if the program describes it."""

@@ -1,7 +1,5 @@
 """Registration of a host's hooks, which run one after the other."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 import pulumi
@@ -11,8 +9,6 @@ from metalswarm.components.internal.ready_host import ReadyHost
 from metalswarm.providers.hook import Hook
 from metalswarm.providers.host_ready import HostReady
 from metalswarm.settings.spec import Fleet, HostSpec, Moment
-
-__all__ = ["register_hooks"]
 
 
 def register_hooks(

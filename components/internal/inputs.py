@@ -1,7 +1,5 @@
 """Inputs of the resources: the spec of each, and the inputs that all resources of a host or cluster share."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Mapping, Sequence
@@ -27,18 +25,6 @@ from metalswarm.settings.codec import encode
 from metalswarm.settings.secrets.credentials import Credentials, secret_names
 from metalswarm.settings.spec import ClusterSpec, Fleet
 from metalswarm.swarm.stacks_values import digest_logins, read_values
-
-__all__ = [
-    "Secrets",
-    "cluster_inputs",
-    "fleet_plan_inputs",
-    "hook_inputs",
-    "host_inputs",
-    "read_secrets",
-    "rejoin",
-    "stacks_inputs",
-    "swarm_rotation",
-]
 
 Secrets = Mapping[str, tuple[str, str]]
 """Name in Docker and value of each secret of a cluster's services."""
@@ -113,8 +99,6 @@ def read_secrets(fleet: Fleet, environment: Mapping[str, str] = os.environ) -> d
 
 class StackSecrets(dict[str, tuple[str, str]]):
     """Secrets of a cluster, with its checked Docker stacks.
-
-    It is a map of the secrets, because programs of release 4067d1b hand that to `build_fleet`.
 
     :ivar stacks: digest of each stack.
     :ivar logins: digest of the logins of registries; empty without any.

@@ -1,11 +1,7 @@
 """Outputs of the stack: the Docker API of each cluster."""
 
-from __future__ import annotations
-
 from metalswarm.settings.access import with_port
 from metalswarm.settings.spec import EngineRule, Fleet
-
-__all__ = ["fleet_outputs"]
 
 
 def fleet_outputs(fleet: Fleet) -> dict[str, str]:

@@ -1,7 +1,5 @@
 """ReadyHost: a server, from any state to ready."""
 
-from __future__ import annotations
-
 import pulumi
 
 from metalswarm.components.internal.inputs import host_inputs
@@ -11,8 +9,6 @@ from metalswarm.providers.boot_device import BootDevice
 from metalswarm.providers.host_ready import HostReady
 from metalswarm.providers.power import Power
 from metalswarm.settings.spec import Fleet, HostSpec, PowerState
-
-__all__ = ["ReadyHost"]
 
 
 class ReadyHost(pulumi.ComponentResource):

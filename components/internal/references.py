@@ -1,7 +1,5 @@
 """References of a component to hosts and other components."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TypeVar
 

@@ -3,8 +3,6 @@
 The settings are validated and resolved as plain values, so the inputs that hold a secret are found by its text.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from functools import partial
@@ -19,8 +17,6 @@ from metalswarm.paths import is_file
 from metalswarm.settings.codec import encode
 from metalswarm.settings.secrets.saved_secrets import OURS
 from metalswarm.settings.secrets.secrecy import NAMES, Secrecy, secure_values
-
-__all__ = ["argument_secrecy", "encrypt_inputs", "kept_secret", "stack_file_secrecy"]
 
 _FLEET = "metalswarm:fleet"
 _NEVER = (*NAMES, "parent_id", "__provider")

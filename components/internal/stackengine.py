@@ -1,7 +1,5 @@
 """StackEngine: the container manager on every node of a cluster, managing from the nodes the user chose."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import pulumi
@@ -13,8 +11,6 @@ from metalswarm.providers.host_ready import HostReady
 from metalswarm.providers.manager_node import ManagerNode
 from metalswarm.settings.spec import ClusterSpec, Fleet
 from metalswarm.stackengine.spec import ManagerNodeSpec
-
-__all__ = ["StackEngine"]
 
 
 class StackEngine(pulumi.ComponentResource):

@@ -1,7 +1,5 @@
 """Steps that every form of program takes: read the settings, and register the resources."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Callable, Mapping

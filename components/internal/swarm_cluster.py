@@ -1,7 +1,5 @@
 """SwarmCluster: the swarm of a cluster, with the managers that the user chose."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
@@ -25,8 +23,6 @@ if TYPE_CHECKING:
     from pulumi_docker import Provider
 
     from metalswarm.docker.access import ApiAccess
-
-__all__ = ["SwarmCluster"]
 
 
 class SwarmCluster(pulumi.ComponentResource):

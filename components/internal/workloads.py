@@ -1,7 +1,5 @@
 """Workloads: the Docker stacks of a cluster, also the one that the setting `workloads` describes."""
 
-from __future__ import annotations
-
 import pulumi
 
 from metalswarm.components.internal.inputs import Secrets, cluster_inputs, rejoin, stacks_inputs
@@ -9,8 +7,6 @@ from metalswarm.components.internal.swarm_cluster import SwarmCluster
 from metalswarm.providers.docker_stacks import DockerStacks
 from metalswarm.providers.portainer_environment import PortainerEnvironment
 from metalswarm.settings.spec import ClusterSpec, Fleet
-
-__all__ = ["Workloads"]
 
 
 class Workloads(pulumi.ComponentResource):

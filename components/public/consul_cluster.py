@@ -1,7 +1,5 @@
 """ConsulCluster: the Consul datacenter of a swarm."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """DockerHost: a server with a Docker Engine."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv6Address, ip_address

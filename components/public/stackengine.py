@@ -1,7 +1,5 @@
 """StackEngine: a container manager on a swarm."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Unpack

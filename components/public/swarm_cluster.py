@@ -1,7 +1,5 @@
 """SwarmCluster: a Docker Swarm of hosts that the program has declared."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Unpack
 

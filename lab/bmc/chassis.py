@@ -1,7 +1,5 @@
 """Machine behind a BMC: power, boot flags and power restore policy, in memory or of a lab's host."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import time
@@ -10,25 +8,6 @@ from pathlib import Path
 from typing import Protocol
 
 from lab.process import replace_file
-
-__all__ = [
-    "CHASSIS",
-    "CYCLE",
-    "DIAGNOSTIC",
-    "OFF",
-    "ON",
-    "RESET",
-    "SOFT",
-    "BootFlags",
-    "LabMachine",
-    "Machine",
-    "MemoryMachine",
-    "boot_clock",
-    "read_flags",
-    "read_restore",
-    "write_flags",
-    "write_restore",
-]
 
 CHASSIS = Path(__file__).with_name("chassis.sh")
 

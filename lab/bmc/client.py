@@ -1,7 +1,5 @@
 """Client of a lab's BMCs: ipmitool, which shares no code with metalswarm, and the login."""
 
-from __future__ import annotations
-
 import secrets
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -9,8 +7,6 @@ from pathlib import Path
 
 from lab.process import output, replace_file
 from lab.spec import HostSpec, LabError
-
-__all__ = ["BmcLogin", "PowerAct", "ensure_login", "ipmitool", "power", "power_is_on", "read_login"]
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,5 @@
 """IPMI commands of the small BMC (IPMI 2.0, sections 20, 22 and 28)."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
@@ -11,9 +9,6 @@ from lab.bmc.sensors import sensor_commands
 from lab.bmc.session import SUITES, Behaviour
 from lab.faults.hardware import FIRMWARE
 from lab.faults.rules import Action, ActiveFaults
-
-__all__ = ["CLOSE_SESSION", "Commands", "UserTable", "event_of"]
-
 
 _USER, _MOST = 3, 10  # some BMCs reserve user 2
 

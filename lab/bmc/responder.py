@@ -3,8 +3,6 @@
 Written from the specification, IPMI 2.0; shares no code with the client in metalswarm.
 """
 
-from __future__ import annotations
-
 import heapq
 import itertools
 import os
@@ -34,8 +32,6 @@ from lab.bmc.session import (
     pong,
 )
 from lab.faults.rules import Action, ActiveFaults, Rule
-
-__all__ = ["Behaviour", "Responder", "UdpServer"]
 
 
 class _Bmc(Protocol):

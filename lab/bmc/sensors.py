@@ -1,7 +1,5 @@
 """Sensors and event log of the small BMC (IPMI 2.0, sections 31, 33, 35 and 43)."""
 
-from __future__ import annotations
-
 import struct
 import time
 from collections.abc import Callable, Sequence
@@ -9,8 +7,6 @@ from dataclasses import dataclass
 
 from lab.faults.hardware import DISK, POWER_SUPPLY, is_faulty
 from lab.faults.rules import Action, ActiveFaults
-
-__all__ = ["sensor_commands"]
 
 _OK, _ABSENT = b"\x00", b"\xcb"
 _VERSION, _BMC, _SPECIFIC, _SCANNING, _LAST = 0x51, 0x20, 0x6F, 0xC0, 0xFFFF

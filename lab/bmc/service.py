@@ -4,8 +4,6 @@ Each is a process of its own, so that a fault of one BMC leaves the others alone
 `python -m lab.bmc.service DIRECTORY HOST ipmi|redfish` serves one protocol for a host of the lab in DIRECTORY.
 """
 
-from __future__ import annotations
-
 import hashlib
 import shutil
 import signal
@@ -28,19 +26,6 @@ from lab.redfish.resources import RedfishLabMachine, SystemSpec, documents
 from lab.redfish.responder import Responder as RedfishResponder
 from lab.spec import Firmware, HostSpec, LabError, LabSpec, read_lab
 from metalswarm.wait import Pending, Run, wait_until
-
-__all__ = [
-    "MODULES",
-    "BmcProgram",
-    "answers",
-    "bmc_daemon",
-    "certificate_of",
-    "ensure_bmc",
-    "ensure_modules",
-    "ipmi_bmc",
-    "program_of",
-    "redfish_daemon",
-]
 
 MODULES = ("chassis",)
 """Modules of ipmi_sim, each compiled from NAME.c."""

@@ -1,7 +1,5 @@
 """Sessions of the small BMC: cipher suites, login and encrypted packets (IPMI 2.0, section 13)."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import os
@@ -13,24 +11,6 @@ from typing import Any
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 
 from lab.faults.rules import Action, ActiveFaults
-
-__all__ = [
-    "ENCRYPTED",
-    "OPEN",
-    "PLAIN",
-    "RAKP1",
-    "RAKP3",
-    "RMCP",
-    "SUITES",
-    "Behaviour",
-    "Logins",
-    "Session",
-    "Suite",
-    "decrypt",
-    "encrypt",
-    "message",
-    "pong",
-]
 
 
 @dataclass

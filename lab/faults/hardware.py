@@ -1,10 +1,6 @@
 """Parts of a lab's server and their faults, which its BMC shows over IPMI and Redfish."""
 
-from __future__ import annotations
-
 from lab.faults.rules import Action, ActiveFaults
-
-__all__ = ["DISK", "FIRMWARE", "POWER_SUPPLY", "is_faulty"]
 
 POWER_SUPPLY, DISK, FIRMWARE = "part:power supply", "part:disk", "part:firmware"
 

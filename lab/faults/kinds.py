@@ -1,7 +1,5 @@
 """Kinds of faults with their rules (docs/development/faults.md), and the faults that are armed on a host."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from dataclasses import dataclass, replace
@@ -12,9 +10,6 @@ from lab.faults.hardware import DISK, FIRMWARE, POWER_SUPPLY
 from lab.faults.rules import Action, Fault, Rule, read_counts, read_faults, write_faults
 from lab.spec import HostSpec, LabError
 from metalswarm.errors import InputError
-
-__all__ = ["KINDS", "ArmedFault", "Kind", "Player", "arm", "armed", "armed_at", "disarm", "kind_named"]
-
 
 _NO_SLOT, _NO_SUITE, _NO_PARAMETER, _BUSY, _NOT_IN_THIS_STATE = 0x01, 0x11, 0x80, 0xC0, 0xD5
 

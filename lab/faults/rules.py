@@ -1,7 +1,5 @@
 """Rules that make up a fault: the events they match, what happens then, and the file of the armed faults."""
 
-from __future__ import annotations
-
 import json
 import os
 import random
@@ -14,17 +12,6 @@ from typing import Any
 
 from lab.bmc.chassis import boot_clock
 from lab.process import replace_file
-
-__all__ = [
-    "Action",
-    "ActiveFaults",
-    "Fault",
-    "Rule",
-    "StoredFaults",
-    "read_counts",
-    "read_faults",
-    "write_faults",
-]
 
 
 class Action(StrEnum):

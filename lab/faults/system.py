@@ -1,16 +1,11 @@
 """Faults in a host's system: each is a systemd unit with its files, installed and removed while the host runs."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from lab.faults.rules import Action, Fault, Rule
-
-__all__ = ["FaultUnit", "fault_units", "install_units", "unit_script"]
-
 
 _UNITS = "etc/systemd/system"
 _SCRIPTS = "usr/local/lib/lab-fault"

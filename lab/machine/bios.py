@@ -1,13 +1,9 @@
 """BIOS settings of a machine. Pending values become current at the next boot."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 
 from lab.process import replace_file
-
-__all__ = ["Bios"]
 
 Values = dict[str, str | int | bool | None]
 

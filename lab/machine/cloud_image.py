@@ -3,8 +3,6 @@
 It has the same partitions, finds its root by PARTUUID, uses netplan and Debian's signed boot loaders, and has no mdadm.
 """
 
-from __future__ import annotations
-
 import hashlib
 import shutil
 import struct
@@ -15,8 +13,6 @@ from lab.process import made_once, output, run
 from lab.sources import machine_source
 from lab.spec import LabError, System
 from metalswarm.wait import Run
-
-__all__ = ["DEVICE_SECONDS", "ensure_cloud_image"]
 
 # How long systemd waits for a disk. On a busy machine, udev needs more than the default of 90 s to find one.
 DEVICE_SECONDS = 600

@@ -1,7 +1,5 @@
 """Disk of a machine: an overlay on the base image, a counter of network installs, and the new system of an install."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil
@@ -13,8 +11,6 @@ from lab.image import MIRROR
 from lab.machine.modern import install_modern, is_modern
 from lab.process import output, replace_file
 from lab.spec import HostSpec, LabSpec
-
-__all__ = ["DiskState", "MachineDisk", "install_system"]
 
 _CLAIM = "var/lib/metalswarm"
 """Folder of the ownership marker; it stays when the marker is removed."""

@@ -1,7 +1,5 @@
 """Emulated machine: QEMU with real firmware, disks, and the system interface of its BMC. Needs no KVM."""
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import json
@@ -16,8 +14,6 @@ from lab.network import BRIDGE
 from lab.process import replace_file
 from lab.spec import Firmware, HostSpec, LabSpec
 from lab.switch import plug_script
-
-__all__ = ["PACKAGES", "VIRTUAL_CD", "Emulator", "identity_of"]
 
 PACKAGES = (
     "dnsmasq-base",

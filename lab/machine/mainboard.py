@@ -5,8 +5,6 @@ When this process ends, the kernel ends all processes of the machine and unmount
 soft shutdown, SIGHUP for a reset and SIGKILL for power off.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess
@@ -27,8 +25,6 @@ from lab.machine.system import REBOOT_STATUS, boot_command, end_everything, ensu
 from lab.machine.user_mode import shut_down, start_kernel, write_disk_image
 from lab.process import output, replace_file
 from lab.spec import HostSpec, LabSpec, read_lab
-
-__all__ = ["Boot", "decide_boot"]
 
 _WATCHED = (signal.SIGCHLD, signal.SIGTERM, signal.SIGHUP)
 

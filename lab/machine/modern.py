@@ -1,14 +1,10 @@
 """The second kind of host: Debian with the programs of Ubuntu 26.04, a login that is not root, and a hardened sshd."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 
 from lab.process import output, put_link
 from lab.spec import HostSpec, LabSpec
-
-__all__ = ["LINK", "install_modern", "is_modern", "login_of"]
 
 LINK = "modern"
 """Name of the link to these programs, in the directory of such a machine and in the mirror."""

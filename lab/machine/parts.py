@@ -1,7 +1,5 @@
 """Disks and cables of a redundant machine, which can be pulled while it runs or is off."""
 
-from __future__ import annotations
-
 import json
 import os
 import socket
@@ -13,8 +11,6 @@ from lab.machine.traits import Trait, has_trait
 from lab.process import output
 from lab.spec import HostSpec, LabError, LabSpec
 from lab.switch import port_of
-
-__all__ = ["MONITOR", "Part", "disk_device", "disk_drive", "insert_part", "is_pulled", "pull_part", "sectors"]
 
 MONITOR = "monitor"
 """QEMU's second QMP socket, in the machine's directory."""

@@ -1,7 +1,5 @@
 """Power of a machine without its BMC: preparation, state, and a pulled plug."""
 
-from __future__ import annotations
-
 import signal
 import sys
 
@@ -9,8 +7,6 @@ from lab.machine.system import remove_cgroups, thaw_cgroups
 from lab.process import ProcessId, namespaced, output, replace_file
 from lab.spec import CHECKOUT, HostSpec, LabError, LabSpec
 from metalswarm.wait import Pending, Run, wait_until
-
-__all__ = ["is_on", "prepare_machine", "pull_power"]
 
 _OFF_SECONDS = 30.0
 

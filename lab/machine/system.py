@@ -1,7 +1,5 @@
 """Running system of a machine: systemd-nspawn on its disk, with its own control groups and network namespace."""
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import os
@@ -12,16 +10,6 @@ from pathlib import Path
 from lab.machine.disk import MachineDisk
 from lab.router import bridge_of
 from lab.spec import HostSpec, LabSpec
-
-__all__ = [
-    "REBOOT_STATUS",
-    "boot_command",
-    "cgroups_of",
-    "end_everything",
-    "ensure_cgroups",
-    "remove_cgroups",
-    "start_system",
-]
 
 REBOOT_STATUS = 133
 """Exit status of systemd-nspawn --keep-unit after a reboot inside (EXIT_FORCE_RESTART)."""

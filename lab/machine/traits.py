@@ -1,12 +1,8 @@
 """Hardware in which real servers differ, for emulated machines. A trait takes effect at the next start."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from lab.spec import HostSpec
-
-__all__ = ["Trait", "add_trait", "has_trait"]
 
 
 class Trait(StrEnum):

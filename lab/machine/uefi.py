@@ -1,7 +1,5 @@
 """UEFI firmware of an emulated machine. As on a server, its own variables decide the boot order."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import struct
@@ -10,8 +8,6 @@ from pathlib import Path
 
 from lab.process import output
 from lab.spec import HostSpec
-
-__all__ = ["CARD_SLOT", "uefi_options"]
 
 CARD_SLOT = 1
 """PCI slot of the card that boots."""

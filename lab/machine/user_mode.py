@@ -1,7 +1,5 @@
 """Machine with its own kernel: User-mode Linux on a disk image, with a tap interface at the lab's switch."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

@@ -9,8 +9,6 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any
 
-__all__ = ["Action", "Behaviour", "Etag", "Mode", "Rule", "Rules"]
-
 
 class Action(StrEnum):
     """Effect of a rule on a request."""

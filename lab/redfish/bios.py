@@ -1,15 +1,11 @@
 """Redfish resources of a machine's BIOS settings (DSP0266, "Settings resource")."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 
 from lab.machine.bios import Bios
 from lab.redfish.behaviour import Behaviour
 from lab.redfish.http import Reply, refusal
-
-__all__ = ["bios_documents", "change_bios"]
 
 _CHOICES = {
     "LogicalProc": ("Enabled", "Disabled"),

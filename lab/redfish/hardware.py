@@ -1,14 +1,10 @@
 """Health, parts, event log and firmware versions of the Redfish BMC, which follow the armed faults."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Any
 
 from lab.faults.hardware import DISK, FIRMWARE, POWER_SUPPLY, is_faulty
 from lab.faults.rules import ActiveFaults
-
-__all__ = ["hardware_documents"]
 
 _CHASSIS, _MANAGER = "/redfish/v1/Chassis/1", "/redfish/v1/Managers/bmc"
 

@@ -1,7 +1,5 @@
 """HTTP/1.1 server with TLS, one thread for each connection, and its self-signed certificate."""
 
-from __future__ import annotations
-
 import datetime
 import hashlib
 import ipaddress
@@ -19,8 +17,6 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.x509.oid import NameOID
-
-__all__ = ["Certificate", "Reply", "Request", "Server", "make_certificate", "refusal"]
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,5 @@
 """Virtual media of the Redfish BMC, with the deviations of several vendors."""
 
-from __future__ import annotations
-
 import urllib.request
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -9,8 +7,6 @@ from http import HTTPStatus
 from typing import Any
 
 from lab.redfish.http import Reply, Request, refusal
-
-__all__ = ["FIRST_DEVICE", "MANAGER", "SYSTEM", "Drive", "VirtualMedia"]
 
 SYSTEM, MANAGER = "/redfish/v1/Systems/1", "/redfish/v1/Managers/bmc"
 FIRST_DEVICE = "ServerBoot.1.FirstBootDevice"

@@ -1,28 +1,11 @@
 """Resources of the Redfish BMC (DSP0268) as documents by path, and the systems behind them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Protocol
 
 from lab.bmc.chassis import OFF, ON, RESET, SOFT, BootFlags, LabMachine
-
-__all__ = [
-    "BMC_MAC",
-    "POLICIES",
-    "RESETS",
-    "TARGETS",
-    "RedfishLabMachine",
-    "RedfishMachine",
-    "RedfishMemoryMachine",
-    "SystemSpec",
-    "accounts",
-    "documents",
-    "normal",
-]
-
 
 RESETS = ["On", "ForceOff", "GracefulShutdown", "ForceRestart"]
 TARGETS = ["None", "Pxe", "Hdd", "Cd", "Usb", "BiosSetup", "Diags", "Utilities"]

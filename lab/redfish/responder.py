@@ -1,7 +1,5 @@
 """Redfish BMC: resources, login, sessions, resets and boot overrides."""
 
-from __future__ import annotations
-
 import base64
 import copy
 import hashlib
@@ -32,8 +30,6 @@ from lab.redfish.resources import (
     documents,
     normal,
 )
-
-__all__ = ["Responder"]
 
 
 def _refuse_boot(behaviour: Behaviour, boot: Mapping[str, Any], shown: Mapping[str, Any]) -> Reply | None:

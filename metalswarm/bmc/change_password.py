@@ -5,8 +5,6 @@ The journal is written before the change, and again when a login has confirmed o
 Most BMCs lock an account after three wrong passwords, so at most two unconfirmed logins are tried.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 
@@ -30,9 +28,6 @@ from metalswarm.errors import BmcError, BmcFault, SettingsError
 from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Deadline
-
-__all__ = ["ensure_password"]
-
 
 # Seconds a BMC may need to apply an accepted password. An earlier login would count as a wrong password.
 _APPLY_SECONDS = 3.0

@@ -1,7 +1,5 @@
 """Detection of a BMC's protocol for `protocol: auto`; results are cached."""
 
-from __future__ import annotations
-
 import json
 import os
 import queue
@@ -14,16 +12,13 @@ from pathlib import Path
 from metalswarm.bmc.errors import AGAIN, NO_PROTOCOL, advice, failure
 from metalswarm.bmc.ipmi.channel import GET_AUTH_CAPABILITIES
 from metalswarm.bmc.redfish.connection import ROOT
-from metalswarm.bmc.redfish.http import CertificateRefused, Garbled, Hangup, Http, Silence, Wire
-from metalswarm.bmc.redfish.tls import AnyCertificate
+from metalswarm.bmc.redfish.http import Garbled, Hangup, Http, Silence, Wire
+from metalswarm.bmc.redfish.tls import AnyCertificate, CertificateRefused
 from metalswarm.bmc.rmcp.packets import encode_sessionless
 from metalswarm.bmc.rmcp.udp import Route, UdpWire, Unreachable, resolve
 from metalswarm.errors import BmcError, BmcFault, Cancelled
 from metalswarm.settings.access import BmcAddress, BmcProtocol
 from metalswarm.wait import Deadline
-
-__all__ = ["CAPABILITIES_PROBE", "ProtocolChoice", "answers_ipmi", "answers_redfish", "find_protocols"]
-
 
 # RMCP presence ping (ASF 2.0, section 3.2.4.2); needs no session.
 _PING = bytes.fromhex("0600ff06000011be80000000")

@@ -1,7 +1,5 @@
 """BMC errors with the next step for each fault."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Sequence
@@ -10,24 +8,6 @@ from metalswarm.errors import BUSY_CODES, BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress, BmcProtocol, IpmiDriver, bracketed
 from metalswarm.settings.spec import PowerRestore
 from metalswarm.wait import Deadline
-
-__all__ = [
-    "AGAIN",
-    "MAY_INSTALL",
-    "NO_PROTOCOL",
-    "OTHER_METHOD",
-    "RESTART",
-    "SET_BY_HAND",
-    "LastingOnly",
-    "Unlicensed",
-    "advice",
-    "failure",
-    "more_time",
-    "other_login",
-    "other_policy",
-    "suggest_pyghmi",
-    "usual",
-]
 
 
 class Unlicensed(BmcError):

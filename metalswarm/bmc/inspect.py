@@ -1,7 +1,5 @@
 """Detailed inspection of one BMC, for `metalswarm bmc check` and tests: sessionless probes and several logins."""
 
-from __future__ import annotations
-
 import os
 import struct
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -44,9 +42,6 @@ from metalswarm.bmc.rmcp.udp import Endpoint, UdpWire, Unreachable, resolve
 from metalswarm.errors import BmcFault
 from metalswarm.settings.access import BmcAddress
 from metalswarm.wait import Deadline
-
-__all__ = ["SUITE_0", "BmcInspection", "LoggedIn", "PreLoginProbe", "inspect_bmc"]
-
 
 SUITE_0 = CipherSuite(0, 0, 0, 0, "sha1", 0)
 """No password, no integrity, no encryption. Only tested for, never used for a login."""

@@ -1,7 +1,5 @@
 """Protocol-independent interface of a BMC."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
@@ -13,35 +11,6 @@ from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.settings.spec import PowerRestore
 from metalswarm.wait import Deadline
-
-__all__ = [
-    "Account",
-    "Bios",
-    "BiosValue",
-    "Bmc",
-    "BmcIdentity",
-    "BootDevice",
-    "BootTarget",
-    "CdBoot",
-    "Event",
-    "HasBios",
-    "HasBootFlags",
-    "HasIdentifiers",
-    "HasMailbox",
-    "HasVirtualMedia",
-    "Health",
-    "Identifiers",
-    "Part",
-    "PasswordLogin",
-    "PasswordResult",
-    "Power",
-    "RestoresPower",
-    "Versions",
-    "VirtualMedia",
-    "printable",
-    "restoring",
-    "worst",
-]
 
 
 class Power(StrEnum):

@@ -1,7 +1,5 @@
 """BMCs behind a jump host. A failure of the jump host has a fault of its own, because it proves nothing about a BMC."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
@@ -16,7 +14,6 @@ from metalswarm.wait import LOOK_SECONDS, Deadline, Run
 if TYPE_CHECKING:
     from metalswarm.ssh.pool import SshPool
 
-__all__ = ["JumpRoute", "SshSource", "route_to", "through_jump"]
 
 SshSource = Callable[[], "SshPool"]
 """Returns the SSH connections of a run. It is called only for a BMC with a jump host."""

@@ -1,7 +1,5 @@
 """Limits for BMC sessions: one caller a BMC, a maximum in total, and a maximum for each subnet."""
 
-from __future__ import annotations
-
 import threading
 from collections import Counter
 from collections.abc import Iterator
@@ -14,9 +12,6 @@ from metalswarm.errors import BmcError, BmcFault, Cancelled
 from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Deadline, Run
-
-__all__ = ["FailedLogins", "RateLimit", "SessionLimits"]
-
 
 _SLICE = 0.2  # seconds between two checks for a cancelled run
 

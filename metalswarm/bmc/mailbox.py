@@ -1,7 +1,5 @@
 """Access to a BMC's mailbox, which only IPMI has, from a session of either protocol."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -15,7 +13,6 @@ from metalswarm.wait import Run
 if TYPE_CHECKING:
     from metalswarm.bmc.pool import BmcPool
 
-__all__ = ["Mailbox", "new_secret"]
 
 _MARK = bytes.fromhex("4d535731")
 """Begin of a secret in the BMC's mailbox, which may hold the data of other programs."""

@@ -1,7 +1,5 @@
 """Local journal of changed BMC passwords. It holds names of credential profiles, never a secret."""
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os
@@ -20,26 +18,6 @@ from metalswarm.paths import path_exists
 from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Deadline, Pending, wait_until
-
-__all__ = [
-    "Change",
-    "NotedProfile",
-    "PasswordState",
-    "Phase",
-    "Records",
-    "begun",
-    "candidates",
-    "concluded",
-    "finish",
-    "is_exhausted",
-    "next_login",
-    "once_more",
-    "password_state",
-    "profile_now",
-    "refuse_password",
-    "tried_so_far",
-]
-
 
 _POLL_SECONDS = 0.2
 

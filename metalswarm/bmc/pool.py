@@ -1,7 +1,5 @@
 """All BMCs of a run, with their credentials, locks and session limits."""
 
-from __future__ import annotations
-
 import math
 import threading
 from collections.abc import Iterator, Sequence
@@ -24,7 +22,8 @@ from metalswarm.bmc.limits import FailedLogins, RateLimit, SessionLimits
 from metalswarm.bmc.password_journal import NotedProfile, Records, finish, is_exhausted, profile_now, tried_so_far
 from metalswarm.bmc.redfish.client import RedfishBmc, Service
 from metalswarm.bmc.redfish.connection import RedfishConnection
-from metalswarm.bmc.redfish.http import Http, Trust
+from metalswarm.bmc.redfish.http import Http
+from metalswarm.bmc.redfish.tls import Trust
 from metalswarm.bmc.redfish.users import RedfishPasswordLogin
 from metalswarm.bmc.rmcp.packets import SUITES, CipherSuite
 from metalswarm.bmc.rmcp.session import Session
@@ -33,9 +32,6 @@ from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress, BmcProtocol, IpmiDriver
 from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Deadline, Run
-
-__all__ = ["BmcCredentials", "BmcPool"]
-
 
 # After these faults the protocol is detected again: it may have been disabled on the BMC.
 _STOPPED = (BmcFault.TIMEOUT, BmcFault.UNREACHABLE, BmcFault.PROTOCOL)

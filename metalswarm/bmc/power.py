@@ -1,7 +1,5 @@
 """Chassis power: read the state, send one command, and confirm the result."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import IntEnum
 from typing import Protocol
@@ -11,18 +9,6 @@ from metalswarm.bmc.interface import Power
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress
 from metalswarm.wait import Deadline, Pending, wait_until
-
-__all__ = [
-    "Between",
-    "ChassisControl",
-    "Outcome",
-    "PowerSwitch",
-    "settled_power",
-    "switch_cycle",
-    "switch_off",
-    "switch_on",
-]
-
 
 # A BMC that accepts a command and does not carry it out gets this many.
 _ATTEMPTS = 3

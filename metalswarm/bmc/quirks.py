@@ -1,24 +1,10 @@
 """BMCs that deviate from the IPMI and Redfish specifications, matched by manufacturer, product and firmware."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, fields, replace
 from enum import StrEnum
 from typing import Any
-
-__all__ = [
-    "BOOK",
-    "QUIRKS",
-    "BootMode",
-    "Device",
-    "Quirk",
-    "Treatment",
-    "asks_firmware",
-    "manufacturer_name",
-    "treatment_of",
-]
 
 
 class BootMode(StrEnum):

@@ -4,8 +4,6 @@ import signal
 
 from metalswarm.local.workstation import refuse_windows
 
-__all__ = ["start"]
-
 
 def start() -> None:
     """Run the command `metalswarm`. Ctrl-C during its imports ends it without a traceback."""

@@ -1,7 +1,5 @@
 """`metalswarm adopt ssh://MANAGER` writes settings for a running swarm."""
 
-from __future__ import annotations
-
 import shlex
 from pathlib import Path
 from typing import Annotated, Any
@@ -25,11 +23,11 @@ from metalswarm.settings.models.inventory_model import JumpModel
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.reading.inventory import read_inventory
 from metalswarm.settings.secrets.credentials import Credentials
-from metalswarm.settings.spec import Deadlines, DockerSpec, Fleet, HostFacts, Limits, ReadyFloors
+from metalswarm.settings.sections.docker import DockerSpec
+from metalswarm.settings.sections.limits import Deadlines, Limits
+from metalswarm.settings.spec import Fleet, HostFacts, ReadyFloors
 from metalswarm.settings.writing.render import settings_text
 from metalswarm.wait import Run
-
-__all__ = ["app"]
 
 app = typer.Typer()
 

@@ -1,7 +1,5 @@
 """Arguments that several commands take."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -11,8 +9,6 @@ import typer
 from metalswarm.cli.interrupt import begin_run
 from metalswarm.context import Context
 from metalswarm.project import stack as stacks
-
-__all__ = ["ask_unlock_key", "check_name", "context_of"]
 
 
 def ask_unlock_key() -> str:

@@ -1,13 +1,9 @@
 """`metalswarm backup CLUSTER` writes an encrypted backup of Consul and the swarm."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated
 
 import typer
-
-__all__ = ["app"]
 
 app = typer.Typer()
 
@@ -25,7 +21,7 @@ def backup(
     from metalswarm.cli.arguments import context_of
     from metalswarm.commands.cluster_backup.backup import back_up, backup_folder
     from metalswarm.local.local_files import check_folder
-    from metalswarm.project.stack import project_folder
+    from metalswarm.project.pulumi_cli import project_folder
 
     with context_of(stack, cluster) as (ctx, id_):
         folder = to or backup_folder(ctx.fleet, id_, project_folder())

@@ -1,7 +1,5 @@
 """`metalswarm bmc password` changes the passwords of BMCs. It can be interrupted and repeated at any time."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Sequence
@@ -22,7 +20,6 @@ if TYPE_CHECKING:
     from metalswarm.settings.access import BmcAddress
     from metalswarm.settings.spec import Fleet
 
-__all__ = ["app", "chosen"]
 
 app = typer.Typer(no_args_is_help=True, help="Manage the accounts of BMCs.")
 
@@ -50,7 +47,8 @@ def password(
     """Set the password of another profile on BMCs, first on one and then on the others in parallel."""
     from metalswarm.context import Context
     from metalswarm.local.local_files import check_data
-    from metalswarm.project.stack import open_stack, project_folder
+    from metalswarm.project.pulumi_cli import project_folder
+    from metalswarm.project.stack import open_stack
 
     run = begin_run()
     fleet, credentials = open_stack(stack)

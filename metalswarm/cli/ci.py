@@ -1,7 +1,5 @@
 """`metalswarm ci` is what a CI runs: the comment of a pull request, the update after a merge, the look for drift."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess
@@ -23,8 +21,6 @@ from metalswarm.project.official_compose import provide_compose
 from metalswarm.project.official_pulumi import install_pulumi
 from metalswarm.project.process import METALSWARM, run
 from metalswarm.project.pulumi_cli import project_folder, pulumi_path
-
-__all__ = ["app"]
 
 app = typer.Typer()
 

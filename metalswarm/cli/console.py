@@ -1,7 +1,5 @@
 """`metalswarm console HOST` connects the terminal to the serial console of a server."""
 
-from __future__ import annotations
-
 import os
 import select
 import termios
@@ -16,7 +14,6 @@ if TYPE_CHECKING:
     from metalswarm.bmc.ipmi.console import SerialConsole
     from metalswarm.wait import Run
 
-__all__ = ["app"]
 
 _ESCAPE = b"\x1d"  # Ctrl-], as in telnet
 _INTERRUPTED = 130

@@ -1,7 +1,5 @@
 """`metalswarm consul CLUSTER` gives a person access to a cluster's Consul: command line, API and web page."""
 
-from __future__ import annotations
-
 import getpass
 import shlex
 import socket
@@ -13,8 +11,6 @@ from typing import Annotated
 import typer
 
 from metalswarm.consul.secrets import USER_POLICY
-
-__all__ = ["app"]
 
 _HOURS = 12
 _DIAL_SECONDS = 4.0
@@ -41,7 +37,7 @@ def consul(
     from metalswarm.consul.spec import HTTPS_PORT, MemberSpec
     from metalswarm.features.closed_ports.workstation import admit_workstation
     from metalswarm.pki.authority import trusted
-    from metalswarm.project.stack import project_folder
+    from metalswarm.project.pulumi_cli import project_folder
     from metalswarm.settings.access import with_port
 
     with context_of(stack, cluster) as (ctx, id_):

@@ -1,7 +1,5 @@
 """The options and connections that `ps`, `logs`, `exec` and `run` share."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """`metalswarm context CLUSTER` creates a Docker context, so that `docker --context CLUSTER node ls` works."""
 
-from __future__ import annotations
-
 import getpass
 import hashlib
 import json
@@ -33,8 +31,6 @@ from metalswarm.settings.access import with_port
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec
 from metalswarm.stackengine.spec import WEB_PAGE, WEB_PORT
-
-__all__ = ["app", "context_meta", "docker_line", "other_access", "store_paths", "write_private"]
 
 _DAYS = 365
 _ASK_SECONDS = 4.0

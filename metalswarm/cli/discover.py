@@ -1,7 +1,5 @@
 """`metalswarm discover` finds BMCs in address ranges and writes inventory entries."""
 
-from __future__ import annotations
-
 import json
 import os
 import socket
@@ -25,7 +23,6 @@ if TYPE_CHECKING:
     from metalswarm.settings.secrets.credentials import Credentials
     from metalswarm.settings.sections.installation import BootSpec
 
-__all__ = ["app", "read_credentials"]
 
 app = typer.Typer()
 

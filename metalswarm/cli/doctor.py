@@ -1,7 +1,5 @@
 """`metalswarm doctor [HOST...]` examines BMCs and hosts, and shows a next step for each finding."""
 
-from __future__ import annotations
-
 import json
 import sys
 from pathlib import Path
@@ -15,7 +13,6 @@ from metalswarm.cli.interrupt import begin_run
 if TYPE_CHECKING:
     from metalswarm.commands.doctor.report import Report
 
-__all__ = ["app"]
 
 app = typer.Typer()
 

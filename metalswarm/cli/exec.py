@@ -1,7 +1,5 @@
 """`metalswarm exec SERVICE COMMAND` runs a command in a running container, on whichever host it is."""
 
-from __future__ import annotations
-
 import os
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """`metalswarm heal` proposes edits of the settings for dead hosts and small pools, also as a pull request."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os
@@ -20,8 +18,6 @@ from metalswarm.errors import InputError
 from metalswarm.project.git import add_git_setting, commit_files, git, must_git, worktree
 from metalswarm.project.process import METALSWARM, run
 from metalswarm.project.settings_edit import StackSettings, print_difference, restore_files
-
-__all__ = ["app"]
 
 app = typer.Typer()
 

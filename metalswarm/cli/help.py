@@ -1,11 +1,7 @@
 """The commands with their groups, summaries and examples, and the format of `--help`."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Any
-
-__all__ = ["EXAMPLES", "GROUPS", "prepare_help", "write_commands"]
 
 GROUPS = {
     "Set up": {

@@ -1,7 +1,5 @@
 """`metalswarm image` brings images to hosts that cannot reach a registry."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Annotated
 
@@ -14,7 +12,6 @@ if TYPE_CHECKING:
     from metalswarm.errors import MetalError
     from metalswarm.settings.spec import Fleet
 
-__all__ = ["app", "chosen_cluster"]
 
 app = typer.Typer(no_args_is_help=True, help="Bring images to hosts that cannot reach a registry.")
 

@@ -1,7 +1,5 @@
 """`metalswarm init` writes the first settings of a stack."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Collection, Iterable
@@ -37,7 +35,6 @@ from metalswarm.settings.writing.render import settings_text
 if TYPE_CHECKING:
     from metalswarm.project.setup.ssh import Key
 
-__all__ = ["app"]
 
 app = typer.Typer()
 

@@ -1,14 +1,10 @@
 """Cancellation of commands by Ctrl-C, at the next wait and not in the middle of a change."""
 
-from __future__ import annotations
-
 import signal
 
 import typer
 
 from metalswarm.wait import Run
-
-__all__ = ["begin_run"]
 
 
 def begin_run(*, tells: bool = True) -> Run:

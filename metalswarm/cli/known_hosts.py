@@ -1,7 +1,5 @@
 """`metalswarm known_hosts` prints the SSH host keys that a stack has pinned, for OpenSSH's file of that name."""
 
-from __future__ import annotations
-
 import sys
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """Command `metalswarm lab`: virtual servers for the demo and for tests."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """`metalswarm logs` prints the output of services from all hosts."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """The command `metalswarm`. Each subcommand is a module with a Typer `app`, imported only when needed."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from importlib import import_module
@@ -18,8 +16,6 @@ from metalswarm.cli.streams import prepare_streams
 from metalswarm.errors import InputError, MetalError, SettingsError
 from metalswarm.logs.debug_log import start_debug_log
 from metalswarm.project.checkout import CHECKOUT
-
-__all__ = ["app", "main"]
 
 _OF_THE_CHECKOUT = ("demo", "lab")
 

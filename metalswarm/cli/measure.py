@@ -1,7 +1,5 @@
 """`metalswarm measure HOST...` measures hosts, and compares with the last time."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping
 from typing import Annotated
@@ -9,8 +7,6 @@ from typing import Annotated
 import typer
 
 from metalswarm.cli.interrupt import begin_run
-
-__all__ = ["app"]
 
 app = typer.Typer()
 
@@ -27,7 +23,8 @@ def measure(
     Loads each host for some seconds. Each host sends 1 GB to the next one, to TCP port 5201.
     """
     from metalswarm.host.measure import MEASURES, keep_speeds, kept_speeds, measure_hosts
-    from metalswarm.project.stack import Stack, open_context, open_stack, project_folder
+    from metalswarm.project.pulumi_cli import project_folder
+    from metalswarm.project.stack import Stack, open_context, open_stack
     from metalswarm.settings.validate import known_names
 
     run = begin_run()

@@ -1,7 +1,5 @@
 """Access to the BMC of one host, for commands that must also work in an emergency."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -12,8 +10,6 @@ from metalswarm.errors import InputError, SettingsError
 from metalswarm.project import stack as stacks
 from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.validate import named_hosts
-
-__all__ = ["bmc_of"]
 
 
 @contextmanager

@@ -1,7 +1,5 @@
 """`metalswarm plan` shows what an update would do, for a terminal or as the comment of a pull request."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys
@@ -22,10 +20,9 @@ from metalswarm.errors import InputError, MetalError, SettingsError
 from metalswarm.paths import path_exists
 from metalswarm.project.git import git, worktree
 from metalswarm.project.process import run
-from metalswarm.project.stack import Stack, check_stack_file, project_folder, pulumi_path, selected_stack
+from metalswarm.project.pulumi_cli import check_stack_file, project_folder, pulumi_path, selected_stack
+from metalswarm.project.stack import Stack
 from metalswarm.settings.validate import natural
-
-__all__ = ["app"]
 
 app = typer.Typer(help="Show what an update would do, without contacting a host.")
 

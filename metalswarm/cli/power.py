@@ -1,7 +1,5 @@
 """`metalswarm power HOST ACTION` reads or switches the power of one server, or lights its identify LED."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import StrEnum
 from typing import TYPE_CHECKING, Annotated, Any
@@ -13,8 +11,6 @@ from metalswarm.errors import InputError, PlanRefused, SettingsError
 if TYPE_CHECKING:
     from metalswarm.context import Context
     from metalswarm.settings.access import BmcAddress
-
-__all__ = ["app"]
 
 
 app = typer.Typer()

@@ -1,7 +1,5 @@
 """`metalswarm ps` lists the containers of services on all hosts."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Annotated, Literal

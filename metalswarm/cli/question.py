@@ -1,7 +1,5 @@
 """The question before a command interrupts something."""
 
-from __future__ import annotations
-
 import select
 import sys
 from typing import TYPE_CHECKING

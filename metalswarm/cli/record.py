@@ -1,7 +1,5 @@
 """`metalswarm doctor --record FILE` saves the answers of one BMC."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import dataclass
@@ -22,11 +20,9 @@ from metalswarm.local.local_files import write_file
 from metalswarm.paths import path_exists
 from metalswarm.project.stack import Stack, open_context, open_stack
 from metalswarm.settings.access import BmcAddress, BmcProtocol
-from metalswarm.settings.spec import Deadlines
+from metalswarm.settings.sections.limits import Deadlines
 from metalswarm.settings.validate import named_hosts
 from metalswarm.settings.values.fields import Fingerprint, is_name
-
-__all__ = ["DirectAccess", "save_recording"]
 
 _PROFILE = "default"
 

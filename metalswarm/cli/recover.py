@@ -1,12 +1,8 @@
 """`metalswarm recover CLUSTER` restores a cluster that has lost its quorum for good."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import typer
-
-__all__ = ["app"]
 
 app = typer.Typer()
 

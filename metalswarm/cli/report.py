@@ -1,7 +1,5 @@
 """`metalswarm report` writes a page about a stack."""
 
-from __future__ import annotations
-
 import os
 from datetime import UTC, datetime
 from pathlib import Path
@@ -13,8 +11,6 @@ from metalswarm.cli.status import observe_stack
 from metalswarm.errors import InputError
 from metalswarm.local.local_files import write_file
 from metalswarm.paths import is_dir
-
-__all__ = ["app"]
 
 app = typer.Typer()
 

@@ -1,15 +1,11 @@
 """`metalswarm restore CLUSTER [FILE]` restores backups when no manager or server is left to recover."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
 from metalswarm.local.manual import manual
-
-__all__ = ["app"]
 
 app = typer.Typer()
 
@@ -32,7 +28,7 @@ def restore(
     from metalswarm.commands.cluster_backup.restore import restore as carry_out
     from metalswarm.commands.cluster_backup.scheduled import fetch_scheduled
     from metalswarm.machine.records import HostRecords
-    from metalswarm.project.stack import project_folder
+    from metalswarm.project.pulumi_cli import project_folder
 
     with context_of(stack, cluster, writes=True) as (ctx, id_):
         root, fleet = project_folder(), ctx.fleet

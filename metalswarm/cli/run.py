@@ -1,7 +1,5 @@
 """`metalswarm run SERVICE [COMMAND]` runs a command in a new container with the settings of a service."""
 
-from __future__ import annotations
-
 import os
 from typing import Annotated, Any
 

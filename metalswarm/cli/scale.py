@@ -1,7 +1,5 @@
 """`metalswarm scale` gives a pool more or fewer servers, as an edit of the settings."""
 
-from __future__ import annotations
-
 import re
 from typing import Annotated
 
@@ -16,8 +14,6 @@ from metalswarm.errors import InputError, SettingsError
 from metalswarm.project.settings_edit import StackSettings, print_difference
 from metalswarm.settings.validate import natural
 from metalswarm.settings.values.fields import size_of
-
-__all__ = ["app"]
 
 app = typer.Typer()
 
@@ -75,8 +71,9 @@ def _difference(size: str, now: int) -> int:
 
 def _read_hardware(draft: Draft, names: list[str], stack: str | None) -> None:
     """Ask the BMCs of free servers for their health, and report those that cannot be asked."""
+    from metalswarm.cluster.verdict import Check
     from metalswarm.commands.status.hardware import PATIENT_SECONDS, read_health
-    from metalswarm.commands.status.report import UNKNOWN, Check, unknown_health
+    from metalswarm.commands.status.report import UNKNOWN, unknown_health
     from metalswarm.project.stack import Stack, open_context, open_stack
 
     hosts = {name: draft.fleet.hosts[name] for name in names if draft.fleet.hosts[name].bmc}

@@ -1,7 +1,5 @@
 """`metalswarm schema` writes the JSON schemas with which editors check settings files."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from pathlib import Path
 from typing import Annotated

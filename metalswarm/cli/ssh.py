@@ -1,7 +1,5 @@
 """`metalswarm ssh HOST [COMMAND]` opens a shell on a host, or runs a command there as root."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess
@@ -21,7 +19,6 @@ if TYPE_CHECKING:
     from metalswarm.ssh.session import Ssh
     from metalswarm.wait import Run
 
-__all__ = ["app", "begin_session", "open_hosts", "run_attached"]
 
 _INTERRUPTED = 130
 _POLL_SECONDS = 0.1

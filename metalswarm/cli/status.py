@@ -1,7 +1,5 @@
 """`metalswarm status` shows hosts and services as the running systems report them, not as in the state."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Iterator, Sequence
@@ -15,7 +13,9 @@ from rich.table import Table
 from rich.text import Text
 
 from metalswarm.cli.interrupt import begin_run
-from metalswarm.commands.status.report import LAYERS, NOT_ASKED, Check, FleetStatus, unknown_health
+from metalswarm.cluster.verdict import Check
+from metalswarm.commands.status.findings import LAYERS, NOT_ASKED
+from metalswarm.commands.status.report import FleetStatus, unknown_health
 from metalswarm.commands.status.stacks import StackStatus
 from metalswarm.errors import InputError
 from metalswarm.local.local_files import is_locked
@@ -25,7 +25,6 @@ from metalswarm.volumes.inspecting.status import VolumeState, VolumeStatus
 if TYPE_CHECKING:
     from metalswarm.project.stack import LastUpdate
 
-__all__ = ["app", "observe_stack"]
 
 # "manager" alone means a Swarm manager.
 _LABELS = {"manager": "container manager"}
@@ -89,7 +88,8 @@ def observe_stack(
     from metalswarm.commands.status.last_update import applied_fleet
     from metalswarm.commands.status.observe import observe_fleet
     from metalswarm.project.locks import is_held_by_killed_run
-    from metalswarm.project.stack import Stack, open_context, open_last_update, project_folder
+    from metalswarm.project.pulumi_cli import project_folder
+    from metalswarm.project.stack import Stack, open_context, open_last_update
 
     run = begin_run()
     last = open_last_update(stack)

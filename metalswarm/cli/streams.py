@@ -1,7 +1,5 @@
 """Standard output and standard error of the command line, which pass the mask for secrets."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from io import StringIO, TextIOWrapper

@@ -1,7 +1,5 @@
 """`metalswarm validate` checks settings files without contacting a host."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

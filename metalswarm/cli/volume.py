@@ -1,7 +1,5 @@
 """`metalswarm volume` lists the copies of volumes on all hosts, and deletes or accepts those that were left behind."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Collection, Iterator
@@ -22,7 +20,6 @@ if TYPE_CHECKING:
     from metalswarm.volumes.inspecting.leftovers import Leftovers
     from metalswarm.volumes.inspecting.listing import Listing
 
-__all__ = ["app"]
 
 app = typer.Typer(no_args_is_help=True, help="List, back up and restore volumes.")
 app.add_typer(volume_backups.app)

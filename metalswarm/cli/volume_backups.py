@@ -1,7 +1,5 @@
 """The commands of `metalswarm volume` that take, list and restore backups."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Callable, Collection, Iterator, Mapping
@@ -23,7 +21,6 @@ if TYPE_CHECKING:
     from metalswarm.volumes.records.record import Record
     from metalswarm.volumes.restoring.restore_plan import FromBackup, Source
 
-__all__ = ["app"]
 
 app = typer.Typer()
 

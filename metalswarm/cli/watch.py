@@ -1,7 +1,5 @@
 """Progress of a running update: one line for each host and Docker stack, with what it waits for and how long still."""
 
-from __future__ import annotations
-
 import re
 import sys
 import time
@@ -18,11 +16,10 @@ from metalswarm.commands.status.timeline import HostProgress, Phase, follow_host
 from metalswarm.local.local_files import is_locked
 from metalswarm.local.local_processes import is_running
 from metalswarm.logs.update_log import read_logs
-from metalswarm.project.stack import open_stack, project_folder
+from metalswarm.project.pulumi_cli import project_folder
+from metalswarm.project.stack import open_stack
 from metalswarm.settings.spec import Fleet
 from metalswarm.wait import Pending, wait_until
-
-__all__ = ["watch_update"]
 
 _SECONDS = 1.0
 _BEGIN_SECONDS = 30.0

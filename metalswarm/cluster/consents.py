@@ -4,8 +4,6 @@ Each consent has a name, like `abandon/n4/shop_data`, and a number, which is 1 u
 has the number that is used up. The rest of Metalswarm sees the settings without such consents.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
@@ -13,17 +11,6 @@ from dataclasses import replace
 from metalswarm.settings.sections.fencing import Fence
 from metalswarm.settings.sections.limits import Limits
 from metalswarm.settings.spec import Fleet, HostFacts, PowerState
-
-__all__ = [
-    "Used",
-    "after_success",
-    "all_given",
-    "carried_over",
-    "describe_consents",
-    "renewals",
-    "with_renewal",
-    "without_used",
-]
 
 Used = Mapping[str, int]
 """By the name of a consent, the highest number that is used up; 0 if it is known and still unused."""

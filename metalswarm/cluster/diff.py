@@ -1,16 +1,8 @@
 """Comparison of a resource's state with its new inputs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from typing import Any
-
-from metalswarm.cluster.parallel import advice
-
-# Programs of release 4067d1b import `advice` from here.
-__all__ = ["BEGUN", "Difference", "advice", "compare", "plain", "wants_eviction"]
-
 
 BEGUN = "begun"
 """Output of a resource whose last operation failed half-way. The next run updates it even if no input changed."""

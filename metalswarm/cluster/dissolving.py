@@ -1,7 +1,5 @@
 """Deletion of a cluster that the settings no longer have: what it contains, and what the settings allow to delete."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
@@ -10,8 +8,6 @@ from metalswarm.cluster.fleet_plan import FleetPlan, dissolved
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.errors import PlanRefused
 from metalswarm.settings.spec import ClusterSpec, Fleet
-
-__all__ = ["SwarmContents", "describe_known", "latest_contents", "refuse_dissolving", "refuse_unnamed", "refuse_unseen"]
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,5 @@
 """Preview lines and advice about evicted hosts. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from metalswarm.actions import Action, Line, Verb

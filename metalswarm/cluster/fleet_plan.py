@@ -1,7 +1,5 @@
 """Settings of a stack, as its last update and this one know them, and the refusal of unsafe changes."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, fields, replace
 from functools import cached_property, lru_cache
@@ -14,40 +12,9 @@ from metalswarm.settings.access import is_loopback
 from metalswarm.settings.checking.networks import network_conflicts
 from metalswarm.settings.codec import encode, pack, unpack
 from metalswarm.settings.sections.consul_release import unsupported_change
-from metalswarm.settings.spec import (
-    ClusterSpec,
-    Deadlines,
-    DockerSpec,
-    Fleet,
-    HostFacts,
-    HostSpec,
-    Limits,
-    PowerState,
-    Purpose,
-    ReadyFloors,
-)
-
-__all__ = [
-    "NO_HOSTS",
-    "FleetPlan",
-    "cut_off",
-    "dissolved",
-    "exchanged_voters",
-    "held_leavers",
-    "is_dropped",
-    "is_same_plan",
-    "judge_clusters",
-    "last_resource",
-    "refusal_text",
-    "resources_above",
-    "unsupported_consul",
-    "was_in_service",
-    "with_cluster",
-    "with_earlier_installs",
-    "with_registered_services",
-    "without_clusters",
-    "without_services",
-]
+from metalswarm.settings.sections.docker import DockerSpec
+from metalswarm.settings.sections.limits import Deadlines, Limits
+from metalswarm.settings.spec import ClusterSpec, Fleet, HostFacts, HostSpec, PowerState, Purpose, ReadyFloors
 
 NO_HOSTS = Fleet("", {}, {}, Limits(), Deadlines(), ReadyFloors(), DockerSpec(), None)
 """Settings before the first update."""

@@ -1,7 +1,5 @@
 """Descriptions of hooks for the summary of a preview."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Collection
@@ -9,8 +7,6 @@ from dataclasses import dataclass
 
 from metalswarm.actions import Line, Verb, named
 from metalswarm.settings.spec import HookSpec, Moment
-
-__all__ = ["RECORDS", "HookChange", "describe_end", "fingerprint"]
 
 RECORDS = "/var/lib/metalswarm/hooks"
 """Folder on a host with the fingerprint of each hook that its system has run."""

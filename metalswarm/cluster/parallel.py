@@ -1,14 +1,10 @@
 """Number of operations that the engine runs at the same time, and other variables of Pulumi that a fleet may need."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 
 from metalswarm.errors import PlanRefused
 from metalswarm.settings.spec import ClusterSpec, Fleet
-
-__all__ = ["advice", "boot_hosts", "hosts_at_once", "needed_operations", "order_of_hosts"]
 
 _BARRIERS = 3
 _MANY_HOSTS = 100

@@ -1,7 +1,5 @@
 """Rules for a run that `--target` or `--exclude` limits to some resources."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 
@@ -14,8 +12,6 @@ from metalswarm.cluster.fleet_plan import (
 )
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.errors import PlanRefused
-
-__all__ = ["Part", "refuse_partial_destroy", "refuse_partial_update"]
 
 
 @dataclass(frozen=True)

@@ -1,28 +1,11 @@
 """The lines of a preview that describe a change of cluster membership."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
 from metalswarm.actions import Line, Verb, on_hosts
 from metalswarm.cluster.quorum import Member, Membership, majority, tolerance
-
-__all__ = [
-    "Kind",
-    "RackLoss",
-    "Step",
-    "Vote",
-    "Voters",
-    "joining",
-    "leaving",
-    "names_in_short",
-    "rack_losses",
-    "sentence",
-    "steps",
-    "summarise",
-]
 
 
 class Vote(StrEnum):

@@ -1,33 +1,10 @@
 """Membership of a cluster, and the rules that refuse an unsafe change of it."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, fields
 from enum import StrEnum
 
 from metalswarm.settings.spec import EngineRule, Fleet
-
-__all__ = [
-    "SIZES",
-    "Birth",
-    "Judgement",
-    "Member",
-    "Membership",
-    "Refusal",
-    "Rule",
-    "abandons_data",
-    "judge",
-    "majority",
-    "may_remove",
-    "may_restart",
-    "membership",
-    "refusals",
-    "risks",
-    "tolerance",
-    "waives",
-]
-
 
 # More voters slow every write and add no safety worth it (Swarm administration guide, Consul reference architecture).
 SIZES = (1, 3, 5, 7)

@@ -4,8 +4,6 @@
 come even later: that update has succeeded once they are gone from the state. `FleetPlan` then keeps the result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
@@ -15,8 +13,6 @@ from metalswarm.cluster.fleet_plan import is_dropped
 from metalswarm.settings.codec import unpack
 from metalswarm.settings.secrets.saved_secrets import OURS
 from metalswarm.settings.spec import Fleet
-
-__all__ = ["RECOVERED", "pending_deletions", "stored_consents", "used_by_unknown_update"]
 
 RECOVERED = "recovered_consents"
 """Output of `FleetPlan` after a lost state: the used consents that the swarms knew."""

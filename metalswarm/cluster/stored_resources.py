@@ -3,8 +3,6 @@
 Each refusal names a way out that changes no host.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,12 +1,8 @@
 """Results that several decisions share."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
-
-__all__ = ["Check", "Difference", "Keep", "Refuse", "Wait", "describe_differences"]
 
 
 @dataclass(frozen=True)

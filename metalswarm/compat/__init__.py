@@ -1,1 +1,1 @@
-"""Support for the programs and states of earlier releases."""
+"""Reading of what earlier releases have stored."""

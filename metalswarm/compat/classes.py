@@ -1,20 +1,27 @@
 """Names that our modules had in release 4067d1b. States and journals refer to classes by the name of that time."""
 
-from __future__ import annotations
-
 from importlib import import_module
 from importlib.util import find_spec
+from pathlib import Path
 
 import dill
-
-__all__ = ["accept_former_names", "present_name"]
 
 
 def present_name(module: str, name: str) -> str:
     """Return the module that has a stored class now. A class in the project's own package `providers` stays there."""
     package, _, rest = module.partition(".")
     ours = package == "providers" and rest and find_spec(f"metalswarm.providers.{rest.partition('.')[0]}")
-    return f"metalswarm.{module}" if ours and not _defines(module, name) else module
+    return f"metalswarm.{module}" if ours and not (_has_own_providers() and _defines(module, name)) else module
+
+
+def _has_own_providers() -> bool:
+    """Return False in a clone, whose package `providers` is ours."""
+    return _folders("providers") != _folders("metalswarm.providers")
+
+
+def _folders(package: str) -> list[Path]:
+    spec = find_spec(package)
+    return [Path(folder).resolve() for folder in (spec.submodule_search_locations or () if spec else ())]
 
 
 def _defines(module: str, name: str) -> bool:

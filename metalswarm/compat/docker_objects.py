@@ -4,8 +4,6 @@ The Docker stacks use these objects, so they must stay. As the program no longer
 plugin to delete them. They get our own plugin for that, which only reports success (`docker_requests.py`).
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import pulumi
@@ -16,7 +14,6 @@ from metalswarm.compat.plan import registered_services
 if TYPE_CHECKING:
     from metalswarm.providers.fleet_plan import FleetPlan
 
-__all__ = ["keep_released_objects"]
 
 # Version that the SDK's server for dynamic resources reports.
 _VERSION = "0.1.0"

@@ -4,15 +4,11 @@ The stacks of the cluster still use the objects, so only their record leaves the
 this server the plugin of those resources.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 
 from google.protobuf.empty_pb2 import Empty
 from pulumi.runtime.proto import provider_pb2
-
-__all__ = ["answer_released"]
 
 Handler = Callable[[Any, Any], Any]
 

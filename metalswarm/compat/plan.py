@@ -3,8 +3,6 @@
 Their `FleetPlan` holds the members of each cluster, and the assignment of each host.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import fields, replace
 from typing import Any
@@ -23,8 +21,6 @@ from metalswarm.settings.spec import (
     PowerState,
     Purpose,
 )
-
-__all__ = ["read_plan", "registered_services", "stack_digests"]
 
 
 def read_plan(stored: Mapping[str, Any], now: Fleet = NO_HOSTS) -> FleetPlan:

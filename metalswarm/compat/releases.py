@@ -1,7 +1,5 @@
 """The release that wrote a state. An older one lacks the guards of the newer one, so it changes nothing."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from functools import cache

@@ -1,7 +1,5 @@
 """Docker stacks under check: their settings, and the place of each setting in the files."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
@@ -12,10 +10,9 @@ from metalswarm.compose.syntax.constraints import Constraint, read_constraint
 from metalswarm.compose.syntax.document import find_line, read_document
 from metalswarm.compose.syntax.objects import networks_in, object_name
 from metalswarm.compose.syntax.service import ServiceSettings
-from metalswarm.settings.problems import Path, Problems, spell
+from metalswarm.settings.problems import Problems, spell
 from metalswarm.settings.spec import ClusterSpec, Fleet
-
-__all__ = ["CheckedCluster", "CheckedService", "CheckedStack"]
+from metalswarm.settings.values.keys import Path
 
 
 class CheckedStack:

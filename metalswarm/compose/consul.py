@@ -1,7 +1,5 @@
 """The cluster's Consul for the services of a Docker stack with the key `consul`: addresses, CA and token. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any

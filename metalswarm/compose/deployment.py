@@ -1,7 +1,5 @@
 """The document that `docker stack deploy` gets, with a new name for each new content of a secret or config."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
@@ -9,8 +7,6 @@ from typing import Any
 from metalswarm.compose.source import Source
 from metalswarm.compose.syntax.names import config_name, secret_name
 from metalswarm.compose.syntax.variables import escape
-
-__all__ = ["IGNORED", "Deployment", "deployment_of", "shown_document"]
 
 # Keys that Swarm ignores, and files whose variables are in `environment` already.
 # Source: docker/cli, cli/compose/types: UnsupportedProperties, DeprecatedProperties.

@@ -1,13 +1,9 @@
 """Digests of values that may hold secrets, to find changes."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import json
 from typing import Any
-
-__all__ = ["digest_with"]
 
 
 def digest_with(seed: bytes, value: Any) -> str:

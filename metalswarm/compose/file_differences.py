@@ -4,8 +4,6 @@ Files without any such part mean the same to both programs, so they are read wit
 that, and never what a machine has installed. A form that may differ counts as a difference.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any, NamedTuple
@@ -18,8 +16,6 @@ from metalswarm.compose.syntax.document import Text, entries, texts
 from metalswarm.compose.syntax.variables import substitute
 from metalswarm.compose.translating.restrictions import FIXED_ADDRESSES, dropped_need, dropped_restriction
 from metalswarm.compose.translating.translation import OVERLAY_OPTIONS, SERVICE_KEYS, is_literal_template
-
-__all__ = ["Difference", "find_differences"]
 
 # Keys of a service that Compose's reading and the translation leave alone, except for the values that are found below.
 _SAME = (

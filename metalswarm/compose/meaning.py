@@ -1,11 +1,7 @@
 """Facts about the meaning of a Docker stack's files. Plans have them too."""
 
-from __future__ import annotations
-
 from enum import StrEnum, auto
 from typing import Literal, NamedTuple
-
-__all__ = ["Implied", "ReadAs"]
 
 
 class Implied(NamedTuple):

@@ -1,7 +1,5 @@
 """Normal form of a Docker stack: the output of `docker stack config`, from this machine or from a manager."""
 
-from __future__ import annotations
-
 import json
 import os
 import re
@@ -22,8 +20,6 @@ from metalswarm.compose.syntax.document import entries, find_line, read_document
 from metalswarm.compose.syntax.variables import WITH_COMPOSE
 from metalswarm.errors import SettingsError
 from metalswarm.local.workstation import docker_temporary
-
-__all__ = ["MTU_OPTION", "ConfigCommand", "config_command", "has_docker", "normalise_here", "read_config", "with_mtu"]
 
 MTU_OPTION = "com.docker.network.driver.mtu"
 """Option of an overlay network with the MTU of the network below it."""

@@ -4,8 +4,6 @@ An entry's name and its encryption key are both derived from the seed and from a
 inputs find no entry, and only somebody who already has the secrets in an entry can read it.
 """
 
-from __future__ import annotations
-
 import hmac
 import json
 import os

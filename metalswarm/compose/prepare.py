@@ -1,7 +1,5 @@
 """Docker stacks of a cluster, read and checked before anything is deployed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -28,8 +26,6 @@ from metalswarm.compose.translating.adaptation import adapt_normal_form
 from metalswarm.errors import SettingsError
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import Fleet
-
-__all__ = ["Prepared", "prepare_stacks"]
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,5 @@
 """The choice of the program that reads a Docker stack's files."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Sequence
 from dataclasses import replace
@@ -14,11 +12,9 @@ from metalswarm.compose.source import Source, StackFiles
 from metalswarm.compose.translating.adaptation import adaptable_parts
 from metalswarm.compose.translating.project_notes import default_passwords
 from metalswarm.paths import is_file
-from metalswarm.settings.problems import Path as Place
 from metalswarm.settings.problems import Problems
-from metalswarm.settings.spec import DockerStackSpec
-
-__all__ = ["read_stack"]
+from metalswarm.settings.sections.docker import DockerStackSpec
+from metalswarm.settings.values.keys import Path as Place
 
 _SEARCH = threading.Lock()
 

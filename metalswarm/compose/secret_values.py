@@ -1,7 +1,5 @@
 """The values of Docker stacks that no message may show."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator, Mapping, Sequence

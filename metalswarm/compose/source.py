@@ -1,7 +1,5 @@
 """Compose files of a Docker stack, with the files that they name, as they are on this machine."""
 
-from __future__ import annotations
-
 import errno
 import hashlib
 import os
@@ -22,20 +20,10 @@ from metalswarm.compose.syntax.variables import escape, find_faults, substitute
 from metalswarm.errors import SettingsError
 from metalswarm.masking import BY_CHANCE, Mask, as_variables
 from metalswarm.paths import is_file
-from metalswarm.settings.problems import Path as Place
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.reading.yaml_files import decode
-from metalswarm.settings.spec import DockerStackSpec
-
-__all__ = [
-    "Fault",
-    "Source",
-    "StackFiles",
-    "below",
-    "read_file",
-    "secret_values",
-    "variables_in",
-]
+from metalswarm.settings.sections.docker import DockerStackSpec
+from metalswarm.settings.values.keys import Path as Place
 
 _LARGEST_FILE = 16 * 2**20
 

@@ -1,7 +1,5 @@
 """All Docker stacks of a cluster: those of `stacks`, and those that `manager`, `https` and `workloads` describe."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -22,8 +20,6 @@ from metalswarm.masking import keep_stack_secrets
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import ClusterSpec, Fleet
-
-__all__ = ["read_sources", "stack_names"]
 
 _COMPOSE_PROCESSES = 8
 

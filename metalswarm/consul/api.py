@@ -4,8 +4,6 @@ During a rotation an agent may still know only the old secrets. A call refused f
 repeated with the old secrets.
 """
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
@@ -21,16 +19,6 @@ from metalswarm.errors import ClusterError
 from metalswarm.ssh.session import Ssh
 from metalswarm.ssh.tunnel_client import TunnelClient
 from metalswarm.wait import Deadline, Pending, Run, wait_until
-
-__all__ = [
-    "UNKNOWN_TOKEN",
-    "ConsulApi",
-    "ConsulRefused",
-    "ConsulSilent",
-    "awaits_leader",
-    "open_api",
-]
-
 
 UNKNOWN_TOKEN = "ACL not found"  # noqa: S105
 """Text of Consul's 403 answer for an unknown token or accessor ID."""

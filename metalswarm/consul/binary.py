@@ -1,7 +1,5 @@
 """The Consul binary for the CPU of a host."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from metalswarm.consul.spec import BINARY
@@ -11,8 +9,6 @@ from metalswarm.host.download import CannotRun
 from metalswarm.settings.sections.artifact import Artifact, arm64_url
 from metalswarm.settings.sections.consul_release import BUILT_IN
 from metalswarm.ssh.session import Ssh
-
-__all__ = ["choose_artifact", "install_binary"]
 
 _ARM64 = "aarch64"
 # Digests of the vendor's archives for amd64 and arm64, for settings that name only the first. The second is 1.22.7.

@@ -1,7 +1,5 @@
 """Connections to a Consul cluster through any server that answers."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
@@ -18,15 +16,6 @@ from metalswarm.host.failure import find_failure
 from metalswarm.pki.expiry import EXPIRED
 from metalswarm.ssh.forwarding import ForwardingForbidden
 from metalswarm.wait import Deadline, Pending, wait_until
-
-__all__ = [
-    "dialable_servers",
-    "find_leader",
-    "leader_api",
-    "member_api",
-    "reachable_hosts",
-]
-
 
 # Time limit for one server, in seconds. After it the next server is asked.
 _LOOK_SECONDS = 8.0

@@ -1,7 +1,5 @@
 """Wait for a Consul cluster with all wanted servers."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from metalswarm.advice import continue_or_read_log
@@ -16,8 +14,6 @@ from metalswarm.context import Context
 from metalswarm.errors import HostError
 from metalswarm.locks import timeout
 from metalswarm.wait import LOOK_SECONDS, Pending, wait_until
-
-__all__ = ["FormedResult", "wait_formed"]
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,5 @@
 """Servers that are unhealthy because their disk is full. Waiting does not cure them, so an update fails at once."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Files of a Consul agent on its host: user, binary, certificate, configuration and units."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from dataclasses import dataclass, field
@@ -26,9 +24,6 @@ from metalswarm.host.service import ensure_units
 from metalswarm.pki.secrets import ClusterSecrets
 from metalswarm.settings.access import with_port
 from metalswarm.ssh.session import File, Ssh
-
-__all__ = ["Installed", "edition_of", "install", "render_config", "render_unit", "write_config"]
-
 
 # 1 is Consul's production timing: heartbeat and election time-outs of 1 s, lease 0.5 s
 # (agent configuration reference, performance.raft_multiplier).

@@ -1,7 +1,5 @@
 """Installation of a host's Consul agent, and its registration in the cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 
@@ -54,8 +52,6 @@ from metalswarm.locks import cluster_lock
 from metalswarm.pki.secrets import ClusterSecrets
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Deadline, Pending, wait_until
-
-__all__ = ["await_servers", "ensure_member"]
 
 
 def await_servers(ctx: Context, spec: MemberSpec) -> None:

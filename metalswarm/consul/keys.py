@@ -1,16 +1,12 @@
 """CAs and management tokens of a cluster's Consul agents, including the old ones during a rotation."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from metalswarm.consul.plan import candidates
 from metalswarm.pki.authority import Authority, generations_in, joined
 from metalswarm.pki.secrets import ClusterSecrets
 from metalswarm.settings.secrets.seeds import Seeds
-from metalswarm.settings.spec import Identity
-
-__all__ = ["AgentKeys"]
+from metalswarm.settings.sections.swarm import Identity
 
 
 @dataclass(frozen=True)

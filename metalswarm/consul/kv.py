@@ -4,16 +4,12 @@ Consul 1.21.5 refuses URLs with a key that has a colon. Metalswarm wrote such ke
 Transactions accept every key.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 from typing import Any
 from urllib.parse import unquote
 
 from metalswarm.consul.api import ConsulApi
-
-__all__ = ["delete_keys", "escaped", "read_keys", "unescaped", "write_key"]
 
 
 def escaped(text: str) -> str:

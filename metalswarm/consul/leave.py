@@ -1,7 +1,5 @@
 """Removal of a host from Consul."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 
@@ -28,9 +26,6 @@ from metalswarm.machine.fencing import reach_leaver
 from metalswarm.pki.certificates import remove_host_certificate
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Deadline, Pending, wait_until
-
-__all__ = ["await_gone", "remove_member", "step_down"]
-
 
 # serf's member states.
 _ALIVE, _LEAVING, _LEFT, _FAILED = 1, 2, 3, 4

@@ -1,15 +1,11 @@
 """Entries of hosts in the swarm's node list in Consul. The script of `register.py` writes them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from metalswarm.consul.api import ConsulApi
 from metalswarm.consul.kv import delete_keys, read_keys
 from metalswarm.consul.register import node_key, old_line_key
 from metalswarm.consul.spec import MemberSpec
-
-__all__ = ["is_listed", "remove_entry", "replace_old_entry"]
 
 
 def is_listed(api: ConsulApi, spec: MemberSpec) -> bool:

@@ -1,7 +1,5 @@
 """Rules for starting, restarting and removing Consul servers, and for rotating secrets."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -10,33 +8,6 @@ from metalswarm.cluster.quorum import majority, may_remove
 from metalswarm.cluster.verdict import Refuse, Wait
 from metalswarm.settings.secrets.seeds import describe_number, rotation_number, split_number
 from metalswarm.settings.sections.consul_release import version_numbers
-
-__all__ = [
-    "Birth",
-    "CaMember",
-    "CaPhase",
-    "CaStep",
-    "JoinServers",
-    "Keyring",
-    "KeyringStep",
-    "KeyringVerb",
-    "Proceed",
-    "Resume",
-    "ServerState",
-    "StartState",
-    "Voters",
-    "ca_step",
-    "candidates",
-    "decide_join",
-    "decide_removal",
-    "decide_restart",
-    "decide_start",
-    "is_behind",
-    "keyring_step",
-    "lowered",
-    "raised",
-    "servers_behind",
-]
 
 
 @dataclass(frozen=True)

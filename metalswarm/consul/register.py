@@ -1,7 +1,5 @@
 """Registration of a swarm node in Consul: a service with a check, and an entry in the node list of classic Swarm."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 
@@ -11,24 +9,6 @@ from metalswarm.consul.spec import MemberSpec
 from metalswarm.pki.secrets import ClusterSecrets
 from metalswarm.script_files import fill_script, read_script
 from metalswarm.settings.access import with_port
-
-__all__ = [
-    "CHECK_SECONDS",
-    "SERF_CHECK",
-    "SWARM_CHECK",
-    "line_key",
-    "node_key",
-    "old_line_key",
-    "render_entry_script",
-    "render_entry_timer",
-    "render_entry_unit",
-    "render_service",
-    "render_service_body",
-    "render_swarm_policy",
-    "render_token_header",
-    "session_body",
-]
-
 
 SERF_CHECK = "serfHealth"
 """ID of Consul's own check of a host: its agent answers the gossip of the others."""

@@ -4,8 +4,6 @@ A host that was removed while it was off still has the gossip key, and a former 
 were deleted, so it asks for one of them. Without an answer the agent starts, as all must after a power failure.
 """
 
-from __future__ import annotations
-
 import shlex
 
 from metalswarm.consul import spec as paths
@@ -13,8 +11,6 @@ from metalswarm.consul.api import UNKNOWN_TOKEN
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.script_files import fill_script, read_script
 from metalswarm.settings.access import with_port
-
-__all__ = ["CHECK_SCRIPT", "CHECK_UNIT", "render_check_script", "render_check_unit"]
 
 CHECK_UNIT = "metalswarm-consul-member.service"
 CHECK_SCRIPT = f"{paths.OWN_FOLDER}/check-member"

@@ -3,8 +3,6 @@
 Certificates that are still valid are renewed by the update of their own member.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from datetime import UTC, datetime
@@ -27,8 +25,6 @@ from metalswarm.pki.served import first_end, served_end
 from metalswarm.settings.spec import ClusterSpec, PowerState
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Pending, wait_until
-
-__all__ = ["certificate_end", "renew_expired"]
 
 _CONNECT_SECONDS = 8.0
 # An unreachable server may be booting. It is asked again after this time.

@@ -4,8 +4,6 @@ The first member that notices a new rotation number updates all members through 
 for the update of another one, even with few parallel operations.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
@@ -39,21 +37,9 @@ from metalswarm.pki.certificates import CertificateResult, ensure_host_certifica
 from metalswarm.pki.renewal import CONSUL_DAYS, CONSUL_RENEW_DAYS
 from metalswarm.pki.secrets import ClusterSecrets
 from metalswarm.settings.secrets.seeds import describe_number
-from metalswarm.settings.spec import Identity
+from metalswarm.settings.sections.swarm import Identity
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import LOOK_SECONDS, Deadline, Pending, wait_until
-
-__all__ = [
-    "Reached",
-    "ensure_certificate",
-    "observe_certificates",
-    "reissue_tokens",
-    "retire",
-    "retire_management",
-    "rotate",
-    "rotate_authority",
-]
-
 
 _CA = f"{paths.TLS_FOLDER}/ca.pem"
 # Three phases, each with one repetition.

@@ -3,8 +3,6 @@
 Token IDs are derived from the seed, so creating a token twice gives the same token.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterable
@@ -22,27 +20,6 @@ from metalswarm.settings.secrets.seeds import describe_number
 from metalswarm.settings.validate import known_names
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Deadline, Pending, wait_until
-
-__all__ = [
-    "USER_POLICY",
-    "create_user_token",
-    "discard_stale_keyring",
-    "ensure_management",
-    "ensure_policy",
-    "ensure_token",
-    "ensure_tokens",
-    "has_agent_token",
-    "has_stale_keyring",
-    "holder",
-    "is_stale",
-    "read_keyring",
-    "reload_agent",
-    "remove_token",
-    "remove_tokens",
-    "remove_user_tokens",
-    "rotate_gossip",
-]
-
 
 # Consul's built-in policy, the same in every datacenter.
 _GLOBAL_MANAGEMENT = "00000000-0000-0000-0000-000000000001"

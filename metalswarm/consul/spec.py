@@ -1,7 +1,5 @@
 """Spec and result of a host's Consul agent, and its paths and ports."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -10,15 +8,15 @@ from typing import TYPE_CHECKING
 from metalswarm.compose.consul import API_PORT
 from metalswarm.settings.access import Access
 from metalswarm.settings.codec import LOCAL
-from metalswarm.settings.spec import Artifact, Fleet, Identity
+from metalswarm.settings.sections.artifact import Artifact
+from metalswarm.settings.sections.swarm import Identity
+from metalswarm.settings.spec import Fleet
 
 if TYPE_CHECKING:
     from metalswarm.consul.keys import AgentKeys
     from metalswarm.context import Context
     from metalswarm.pki.authority import Authority
     from metalswarm.pki.secrets import ClusterSecrets
-
-__all__ = ["NO_ARTIFACT", "MemberResult", "MemberSpec"]
 
 
 NO_ARTIFACT = Artifact("", "")

@@ -1,7 +1,5 @@
 """The tokens with which Docker stacks use their own keys in Consul."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from contextlib import AbstractContextManager

@@ -1,7 +1,5 @@
 """State of Consul members, their files, and the Raft servers."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass, replace
 from typing import Any
@@ -21,25 +19,6 @@ from metalswarm.host.connection import connect
 from metalswarm.parallel import in_parallel
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import LOOK_SECONDS, Deadline, Pending, Run, wait_until
-
-__all__ = [
-    "CatalogMember",
-    "LocalFiles",
-    "is_swarm_port_open",
-    "keep_quorum",
-    "node_checks",
-    "observe_files",
-    "observe_member",
-    "observe_others",
-    "publish_service",
-    "raft_id",
-    "read_catalog",
-    "read_settled_catalog",
-    "read_voters",
-    "refuse_foreign",
-    "see_member",
-]
-
 
 # Time for a server to store a new entry and to be reported as healthy. Autopilot asks the servers every 2 s.
 # After an election, or when a heartbeat is late, it reports healthy servers as unhealthy for a moment.

@@ -1,7 +1,5 @@
 """Agents that somebody has stopped. An update starts them instead of waiting for them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from metalswarm.consul import spec as paths
@@ -10,9 +8,6 @@ from metalswarm.errors import SILENT, HostError
 from metalswarm.host.connection import connect
 from metalswarm.host.service import observe_unit, start
 from metalswarm.ssh.session import Ssh
-
-__all__ = ["start_stopped", "start_stopped_on"]
-
 
 # Time limit for one host, in seconds. A host that is off is not waited for.
 _LOOK_SECONDS = 8.0

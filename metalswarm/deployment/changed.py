@@ -1,7 +1,5 @@
 """The constraints that bind services to their volumes, and the actions of a deployment."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
@@ -22,8 +20,6 @@ from metalswarm.deployment.drift import digest_services
 from metalswarm.deployment.objects import Entry, mounts_of, name_of
 from metalswarm.swarm.spec import OWNER_LABEL
 from metalswarm.swarm.tasks.listing import service_of
-
-__all__ = ["Bound", "rebound", "service_actions", "with_bindings", "with_named_volumes"]
 
 Bound = Mapping[str, Collection[str]]
 """The volumes to which each service is bound, by the service's name."""

@@ -1,7 +1,5 @@
 """Removal of the services, ports, networks, secrets and configs that the files no longer have."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 
@@ -27,8 +25,6 @@ from metalswarm.swarm.supervision.scheduled import forget_removed_jobs
 from metalswarm.swarm.tasks.listing import read_tasks, task_of
 from metalswarm.swarm.tasks.one_offs import has_ended, is_one_off
 from metalswarm.wait import Pending, wait_until
-
-__all__ = ["finish_removals", "make_way", "read_contents", "remove_services", "remove_unused"]
 
 # Time in which the tasks of an update leave a network.
 _FREE_SECONDS = 30.0

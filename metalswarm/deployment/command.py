@@ -1,7 +1,5 @@
 """Docker's own `docker stack` command on a manager, with its files in memory only."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re
@@ -16,8 +14,6 @@ from metalswarm.compose.source import Source
 from metalswarm.compose.syntax.document import write_document
 from metalswarm.host.script import HostScript
 from metalswarm.ssh.session import Ssh
-
-__all__ = ["Answer", "client_settings", "deploy_on", "framed", "normalise_on", "versioned_document"]
 
 _RUN = HostScript.load(__package__, "run_with_files.sh")
 # `docker stack deploy` has the flag since version 26, and newer ones may wait for the services without it.

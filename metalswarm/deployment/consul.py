@@ -1,7 +1,5 @@
 """The step before the release of a Docker stack whose services use Consul."""
 
-from __future__ import annotations
-
 from metalswarm.consul.stack_tokens import await_authority, grant_access
 from metalswarm.context import Context
 from metalswarm.docker.api import PASSING_ERRORS

@@ -1,7 +1,5 @@
 """The only reasons for which one Docker stack waits for another. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The release of a cluster's Docker stacks: fetch the images, run the jobs, update the services, compare, record."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
@@ -46,18 +44,6 @@ from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
 from metalswarm.swarm.stacks_values import read_values
 from metalswarm.swarm.supervision.arrivals import await_cards
 from metalswarm.swarm.tasks.listing import read_tasks
-
-__all__ = [
-    "ObservedServices",
-    "Step",
-    "check_stacks",
-    "deploy_stacks",
-    "hosts_without_images",
-    "observe_services",
-    "read_plans",
-    "read_stacks",
-    "remove_stacks",
-]
 
 # Versions of the command from which it can print the normal form.
 _CONFIG_VERSION = 23

@@ -1,7 +1,5 @@
 """The last additions to the documents of a release, which depend on the images and on the swarm. No I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, replace
@@ -12,8 +10,6 @@ from metalswarm.compose.services.safe_updates import with_defaults
 from metalswarm.compose.source import Source
 from metalswarm.deployment.objects import Entry, name_of
 from metalswarm.deployment.paused import with_versions
-
-__all__ = ["Documents"]
 
 # API 1.44 has `start_interval`, but the first versions of Docker 25 do not pass it on to a task. 20.10 refuses it.
 _FIRST_ENGINE = 26

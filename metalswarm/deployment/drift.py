@@ -1,7 +1,5 @@
 """Comparison of services with what the last update has deployed."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import product
 from typing import Any
@@ -15,19 +13,6 @@ from metalswarm.deployment.images import has_hand_image
 from metalswarm.deployment.objects import Entry, labels_of, mounts_of, name_of
 from metalswarm.swarm.spec import NAMESPACE
 from metalswarm.swarm.tasks.jobs import as_deployed
-
-__all__ = [
-    "CLOSED_PORT",
-    "FAILED_UPDATE",
-    "UNLISTED_TASK",
-    "VERSION_LABEL",
-    "describe_drift",
-    "describe_left_alone",
-    "describe_leftovers",
-    "digest_service",
-    "digest_services",
-    "is_as_recorded",
-]
 
 FAILED_UPDATE = " after a failed update"
 """A refresh adds this to the digest of a service whose last update was paused or rolled back."""

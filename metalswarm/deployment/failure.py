@@ -1,7 +1,5 @@
 """The error of a failed release: its cause, the task's last output, which version serves now, and the way back."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -21,8 +19,6 @@ from metalswarm.swarm.spec import NAMESPACE
 from metalswarm.swarm.supervision.advice import SwarmServices, advise, read_swarm
 from metalswarm.swarm.tasks.listing import service_of, task_of
 from metalswarm.swarm.tasks.task_errors import TaskErrors
-
-__all__ = ["advise_on_refusal", "explain_failures"]
 
 _LONGEST_LINE = 300
 _NEXT_LINE = "\n    "

@@ -1,7 +1,5 @@
 """The judgement of a release from outside its containers, which a feature supplies."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from typing import Protocol
 

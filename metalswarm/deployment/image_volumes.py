@@ -1,7 +1,5 @@
 """Before a service is deployed, a Docker Engine is asked which volumes its image declares."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
@@ -34,8 +32,6 @@ from metalswarm.swarm.record import open_record
 from metalswarm.swarm.supervision.advice import advise, pull_advice, read_swarm
 from metalswarm.swarm.tasks.listing import read_tasks
 from metalswarm.swarm.tasks.placement import NodeCandidate
-
-__all__ = ["ImageNotes", "ask_images", "image_notes", "names_in_swarm"]
 
 
 @dataclass

@@ -1,15 +1,11 @@
 """Images of a Docker stack: where the hosts get them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable
 
 from metalswarm.compose.deployment import Deployment
 from metalswarm.deployment.objects import Entry, labels_of
 from metalswarm.docker.image import full_name
-
-__all__ = ["IMAGE_LABEL", "has_hand_image", "image_of", "is_image", "needed_registries", "resolve_rule"]
 
 IMAGE_LABEL = "com.docker.stack.image"
 """Label in which `docker stack deploy` keeps the image as the file names it."""

@@ -5,8 +5,6 @@ change of ports ends with closed ports, or with only some of the tasks behind th
 When an ignored task ends, the node also deletes rules that it only writes for the first task of a service.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 

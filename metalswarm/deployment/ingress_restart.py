@@ -1,7 +1,5 @@
 """New tasks for services whose published ports the nodes do not forward. The services keep their settings."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Changes of services through a manager, repeated while the managers elect a leader."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from itertools import count

@@ -1,7 +1,5 @@
 """The guard before the release of a service with a minimum of healthy replicas. Swarm's updates do not know it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence, Set
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Fields of services, networks, secrets and configs, as the API of a manager lists them."""
 
-from __future__ import annotations
-
 import hashlib
 import ipaddress
 import json
@@ -9,26 +7,6 @@ from collections.abc import Mapping
 from typing import Any
 
 from metalswarm.compose.services.volumes import Mount
-
-__all__ = [
-    "DEFINITION",
-    "Entry",
-    "definition_of",
-    "id_of",
-    "is_defined_by",
-    "is_overlay",
-    "labels_of",
-    "mounts_of",
-    "name_of",
-    "networks_of",
-    "overlap",
-    "ports_of",
-    "subnet_configs",
-    "subnets_in",
-    "update_status",
-    "with_labels",
-    "written_by",
-]
 
 Entry = Mapping[str, Any]
 

@@ -3,8 +3,6 @@
 The state cannot tell which version a killed update has deployed. So each service has a label with its version.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import replace

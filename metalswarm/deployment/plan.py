@@ -1,7 +1,5 @@
 """Decisions about the Docker stacks of a swarm: what goes first, what is refused, in which order the stacks follow."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -31,19 +29,8 @@ from metalswarm.deployment.objects import (
     with_labels,
     written_by,
 )
-from metalswarm.swarm.spec import HOST_LABEL, NAMESPACE, OWNER_LABEL
-
-__all__ = [
-    "Contents",
-    "Leftovers",
-    "Refusal",
-    "StackPlan",
-    "external_objects",
-    "find_leftovers",
-    "newest_managers",
-    "own_objects",
-    "plan_stacks",
-]
+from metalswarm.settings.spec import HOST_LABEL
+from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
 
 # These exist on every host, and services can use them.
 _BUILT_IN = ("host", "bridge", "none")

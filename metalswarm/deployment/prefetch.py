@@ -1,7 +1,5 @@
 """Images for the services whose tasks a deployment replaces all at once."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 
 from metalswarm.compose.deployment import Deployment
@@ -13,8 +11,6 @@ from metalswarm.swarm.image_supply.prefetch import ImageMissing, images_before_u
 from metalswarm.swarm.managers import Managers
 from metalswarm.swarm.supervision.advice import advise, needs_login, read_swarm
 from metalswarm.swarm.tasks.listing import service_of
-
-__all__ = ["heirs_of_ports", "images_before_deployment", "interrupted"]
 
 
 def images_before_deployment(

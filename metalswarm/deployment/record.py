@@ -1,7 +1,5 @@
 """The state's record of each Docker stack. The preview and the update both take their scope from it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -13,8 +11,6 @@ from metalswarm.compose.previews.changes import Plans, StacksUpdate
 from metalswarm.compose.previews.first_start import databases_in
 from metalswarm.compose.previews.image_data import with_image_data
 from metalswarm.compose.services.image_volumes import Names
-
-__all__ = ["Record", "Scope", "plans_in", "services_in", "stack_of", "with_consul_in"]
 
 _Props = Mapping[str, Any]
 # Key in a stack's plan for the images of its unfinished release. Pulumi encrypts that output if it holds a secret.

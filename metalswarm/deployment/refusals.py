@@ -1,7 +1,5 @@
 """Refusals that compare the Docker stacks of a cluster with those of its last update. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
@@ -14,8 +12,6 @@ from metalswarm.compose.previews.unasked import lost_dotenvs, unasked_changes
 from metalswarm.compose.previews.volume_drivers import ignored_drivers
 from metalswarm.deployment.record import plans_in
 from metalswarm.errors import PlanRefused
-
-__all__ = ["LastStacks"]
 
 
 @dataclass(frozen=True)

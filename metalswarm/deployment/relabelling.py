@@ -4,8 +4,6 @@ A service that starts first keeps its old tasks while the new one has no node. T
 because Swarm replaces a drained task with the new placement, which takes the service down.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
@@ -23,8 +21,6 @@ from metalswarm.swarm.supervision.arrivals import expected_hosts
 from metalswarm.swarm.tasks.listing import read_candidates, service_of
 from metalswarm.swarm.tasks.placement import NodeCandidate
 from metalswarm.wait import Pending, wait_until
-
-__all__ = ["await_labels"]
 
 
 def await_labels(ctx: Context, cluster: str, managers: Managers, release: Release, live: Sequence[Entry]) -> None:

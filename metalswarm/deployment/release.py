@@ -1,7 +1,5 @@
 """The release of one Docker stack: which of its services an update deploys, and how far it has come."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import Enum

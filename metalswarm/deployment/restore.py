@@ -1,7 +1,5 @@
 """The way back to the version that a service had before a release."""
 
-from __future__ import annotations
-
 from metalswarm.context import Context
 from metalswarm.deployment.manager import roll_back, update_service
 from metalswarm.deployment.objects import Entry, id_of, name_of

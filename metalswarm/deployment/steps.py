@@ -1,7 +1,5 @@
 """State that the releases of one update share, and the services that it does not deploy."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
@@ -27,8 +25,6 @@ from metalswarm.swarm.managers import Managers
 from metalswarm.swarm.supervision.scheduled import await_runs_of
 from metalswarm.swarm.supervision.services import Company, await_services
 from metalswarm.swarm.tasks.service_state import Phase, ServiceState
-
-__all__ = ["Step", "Steps", "any_starts", "await_running", "entries_of"]
 
 Step = Callable[[Context, str], None]
 """Called with the cluster's id."""

@@ -1,7 +1,5 @@
 """Releases that stay stopped, because their version has failed. No I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 

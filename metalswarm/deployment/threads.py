@@ -1,7 +1,5 @@
 """The threads in which the releases of an update run. The simulator replaces them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextvars import copy_context
 

@@ -1,7 +1,5 @@
 """Releases and drains take turns, because Swarm takes the drain of a new task for a failure of its version."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
@@ -15,8 +13,6 @@ from metalswarm.locks import timeout
 from metalswarm.swarm.managers import any_manager
 from metalswarm.swarm.tasks.listing import read_candidates
 from metalswarm.wait import Pending, wait_until
-
-__all__ = ["Turn"]
 
 _CONTINUE = "run `pulumi up` again, which continues"
 _PAUSE_SECONDS = 0.1

@@ -1,7 +1,5 @@
 """Which version of a service runs, according to its tasks."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
@@ -22,15 +20,6 @@ from metalswarm.swarm.supervision.steady import read_clock
 from metalswarm.swarm.tasks.listing import group_tasks, read_candidates
 from metalswarm.swarm.tasks.service_state import STOPPED, Phase, ServiceState, examine_service
 from metalswarm.wait import Pending, wait_until
-
-__all__ = [
-    "REMOVED",
-    "await_rollbacks",
-    "await_running_job",
-    "failed_updates",
-    "running_images",
-    "wrong_versions",
-]
 
 REMOVED = "was removed during the update"
 # Time in which Swarm begins an update, also if it elects a leader first.

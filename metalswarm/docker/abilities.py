@@ -1,7 +1,5 @@
 """Comparison of the wanted daemon.json with what a host and its engine can do."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -14,8 +12,6 @@ from metalswarm.errors import PlanRefused
 from metalswarm.host.script import HostScript
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Run
-
-__all__ = ["refuse_other_store", "refuse_unknown_settings", "within_limits"]
 
 _SCRIPT = HostScript.load(__package__, "abilities.sh")
 # Root may not raise its limit on a host that is itself a container.

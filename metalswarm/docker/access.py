@@ -1,7 +1,5 @@
 """Access to the Docker API of a cluster for clients that keep an address and a certificate."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import datetime
 
@@ -11,8 +9,6 @@ from metalswarm.pki.certificates import yearly_client_certificate
 from metalswarm.settings.access import with_port
 from metalswarm.settings.secrets.seeds import Seeds
 from metalswarm.settings.spec import ClusterSpec, EngineRule, Fleet
-
-__all__ = ["ApiAccess", "api_access"]
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,5 @@
 """Changes of an engine ahead of its resource, while the host is out of service for another change."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from typing import NoReturn

@@ -1,7 +1,5 @@
 """Client for the Docker Engine API, through an SSH tunnel to the engine's socket."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import json
@@ -20,13 +18,10 @@ from metalswarm.errors import ClusterError, HostError
 from metalswarm.host.data import DataFolder
 from metalswarm.host.failure import Failure, find_failure
 from metalswarm.host.service import observe_unit
-from metalswarm.settings.spec import DATA_ROOT
+from metalswarm.settings.sections.docker import DATA_ROOT
 from metalswarm.ssh.session import Ssh
 from metalswarm.ssh.tunnel_client import TunnelClient
 from metalswarm.wait import Deadline
-
-__all__ = ["NOT_INSTALLED", "DockerApi", "EngineRefused", "EngineSilent", "EngineUnready", "read_data_folder"]
-
 
 NOT_INSTALLED = "Docker is not installed yet"
 _SOCKET = "/var/run/docker.sock"

@@ -1,7 +1,5 @@
 """Images on this machine: an archive of `docker save`, or an image of the local Docker daemon."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess
@@ -17,8 +15,6 @@ from typing import Any
 from metalswarm.docker.image import configuration_digest, image_ids
 from metalswarm.errors import InputError, MetalError
 from metalswarm.paths import path_exists
-
-__all__ = ["LocalImages", "find_images"]
 
 _PART = 1 << 20
 

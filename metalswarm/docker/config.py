@@ -1,7 +1,5 @@
 """Engine configuration: daemon.json, systemd drop-in, swarm client port and TLS checks."""
 
-from __future__ import annotations
-
 import json
 import ssl
 import tempfile
@@ -36,28 +34,6 @@ from metalswarm.settings.checking.daemon import swarm_conflicts
 from metalswarm.settings.spec import EngineRule
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import LOOK_SECONDS, Deadline, Pending, wait_until
-
-__all__ = [
-    "AUTHORITIES",
-    "TLS_DIRECTORY",
-    "accepts_hosts",
-    "as_text",
-    "certificate_end",
-    "check_tls",
-    "daemon_json",
-    "ensure_swarm_port",
-    "foreign_keys",
-    "has_tls",
-    "in_swarm",
-    "listening_drop_in",
-    "observe_engine",
-    "port_units",
-    "remove_swarm_port",
-    "swarm_state",
-    "tls_context",
-    "without_ours",
-]
-
 
 TLS_DIRECTORY = "/etc/docker/metalswarm"
 AUTHORITIES = f"{TLS_DIRECTORY}/ca.pem"

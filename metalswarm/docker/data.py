@@ -1,17 +1,12 @@
 """Folders in which a host's engine keeps its data and the state of its swarm."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import PurePosixPath
 
 from metalswarm.docker import spec as paths
 from metalswarm.host.data import DataFolder, refuse_lost_data
-from metalswarm.settings.spec import DATA_ROOT
+from metalswarm.settings.sections.docker import DATA_ROOT
 from metalswarm.ssh.session import Ssh
-
-__all__ = ["data_folder", "data_folder_at", "refuse_lost_membership", "stranded_volumes", "swarm_folder"]
-
 
 # With userns-remap, an engine keeps its data in `<data-root>/<user>.<group>`. It writes to its swarm folder when it
 # starts in a swarm, so the latest one is in use. Source: moby, daemon/daemon_unix.go: setupDaemonRoot;

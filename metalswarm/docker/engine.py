@@ -1,7 +1,5 @@
 """Installation, configuration, start and removal of a host's Docker Engine."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Sequence
@@ -57,8 +55,6 @@ from metalswarm.pki.certificates import CertificateResult, ensure_host_certifica
 from metalswarm.settings.access import with_port
 from metalswarm.ssh.session import File, Ssh
 from metalswarm.wait import Deadline, Pending, wait_until
-
-__all__ = ["Started", "ensure_engine", "remove_engine", "restart_reasons"]
 
 
 @dataclass(frozen=True)

@@ -4,8 +4,6 @@
 the driver overlay2 and from the tar headers that Docker keeps for each layer. `layers.sh` follows it with `cat`.
 """
 
-from __future__ import annotations
-
 import base64
 import gzip
 import hashlib

@@ -4,8 +4,6 @@ Docker's repository does not mark security fixes, and Debian ships many of them 
 of the same major version counts as a fix, and so does each one from a security suite.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
@@ -17,8 +15,6 @@ from metalswarm.host.packages import Downloaded, matches
 from metalswarm.host.script import HostScript
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Deadline
-
-__all__ = ["choose_fixes", "find_fixes", "install_fixes"]
 
 _RUNTIME = ("containerd", "containerd.io", "moby-containerd", "moby-runc", "runc")
 _LIST = HostScript.load(__package__, "fixes.sh")

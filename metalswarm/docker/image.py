@@ -1,13 +1,9 @@
 """Recognition of an image on engines with different image stores."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Mapping, Sequence
 from typing import Any
-
-__all__ = ["configuration_digest", "full_name", "image_ids"]
 
 _HUB = "docker.io"
 

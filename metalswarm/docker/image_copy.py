@@ -3,8 +3,6 @@
 The target pulls with a temporary key. Its script deletes itself, so the key works once, even if nobody removes it.
 """
 
-from __future__ import annotations
-
 import secrets
 import shlex
 from collections.abc import Collection
@@ -12,8 +10,6 @@ from contextlib import ExitStack
 
 from metalswarm.ssh.session import Ssh
 from metalswarm.ssh.temporary_key import REMOVE_KEY, TemporaryKey
-
-__all__ = ["copy_archive", "copy_images"]
 
 _ENGINE = "docker -H unix:///var/run/docker.sock"
 

@@ -10,8 +10,6 @@ unpacked layers of the copy, but cannot be saved, so the copy stays for other ho
 Source: moby, distribution/manifest.go, pull_v2.go and containerd/image_snapshot.go.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Iterator
@@ -20,8 +18,6 @@ from contextlib import contextmanager
 from metalswarm.docker.api import DockerApi
 from metalswarm.host.tar import pack_files
 from metalswarm.ssh.session import Ssh
-
-__all__ = ["layers_name", "lend_manifests", "name_by_digest"]
 
 _LAYERS = "metalswarm-layers"
 """Repository of the copies that stay. `remove-images.sh` keeps each while the image of its tag is in use."""

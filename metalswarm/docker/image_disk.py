@@ -1,14 +1,10 @@
 """A mount that puts containerd's image store on the disk of Docker's data. That store ignores `data-root`."""
 
-from __future__ import annotations
-
 from metalswarm.docker.store import CONTAINERD_ROOT
 from metalswarm.host.script import HostScript
 from metalswarm.host.service import ensure_units
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Run
-
-__all__ = ["place_images"]
 
 _NEEDS_MOUNT = HostScript.load(__package__, "image-disk.sh")
 _UNIT = "var-lib-containerd.mount"

@@ -1,7 +1,5 @@
 """Archives of an image without the layers that their target has. `docker load` does not ask for those."""
 
-from __future__ import annotations
-
 import base64
 import gzip
 import json

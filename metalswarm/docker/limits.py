@@ -1,11 +1,7 @@
 """The limits for logs and open files that every managed engine gets. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
-
-__all__ = ["with_limits"]
 
 # Those of the driver `local`. Source: Docker's manual, "Local file logging driver".
 _ROTATION = {"max-size": "20m", "max-file": "5"}

@@ -1,7 +1,5 @@
 """Check on a host, before its engine starts, that Docker's networks cut off nobody who reaches the host now."""
 
-from __future__ import annotations
-
 import ipaddress
 import json
 from collections.abc import Iterable, Mapping
@@ -14,9 +12,6 @@ from metalswarm.errors import PlanRefused
 from metalswarm.settings.checking.networks import Bridge, bridges, free_pools
 from metalswarm.ssh.server_end import CONNECTION
 from metalswarm.ssh.session import Ssh
-
-__all__ = ["Route", "changes_networks", "cut_off", "parse_routes", "refuse_cut_off"]
-
 
 _SCRIPT = f"""
 cat /proc/net/route

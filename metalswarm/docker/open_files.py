@@ -1,11 +1,7 @@
 """The limit of open files in containers. containerd 2, which comes with Docker Engine 29, lowers it to 1024. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
-
-__all__ = ["LOW_LIMIT", "RAISE_LIMIT", "capped", "configured_limit"]
 
 LOW_LIMIT = 1024
 RAISE_LIMIT = (

@@ -1,7 +1,5 @@
 """The package of Docker Engine: its installation, and refusals that protect what others have installed."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from pathlib import PurePosixPath
@@ -20,8 +18,6 @@ from metalswarm.host.packages import Packages, WouldRemove
 from metalswarm.host.service import restart
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Deadline
-
-__all__ = ["RUNTIME_RULE", "ensure_package", "is_runtime_exposed", "refuse_own_command", "renew_runtime"]
 
 # Debian 13 has the `docker` command in a package of its own.
 _ALONG = {"docker.io": "docker-cli"}

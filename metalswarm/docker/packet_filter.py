@@ -1,13 +1,9 @@
 """The engine's packet filter rules and IP forwarding, which other programs may undo."""
 
-from __future__ import annotations
-
 from metalswarm.advice import on_host, refresh_docker, restart_docker
 from metalswarm.docker.api import PASSING_ERRORS, DockerApi
 from metalswarm.host.plan import Shortfall
 from metalswarm.ssh.session import Ssh
-
-__all__ = ["find_lost_rules", "find_no_forwarding", "no_forwarding", "restore_forwarding"]
 
 # Earlier major versions of Docker Engine have only iptables.
 _FIRST_WITH_CHOICE = 29

@@ -1,11 +1,7 @@
 """Test that a Docker Engine can start a container. It needs no registry."""
 
-from __future__ import annotations
-
 from metalswarm.host.script import HostScript
 from metalswarm.ssh.session import Ssh
-
-__all__ = ["start_container"]
 
 _SCRIPT = HostScript.load(__package__, "probe.sh")
 _LONGEST = 600

@@ -1,14 +1,10 @@
 """Records of former containers, which have their environment variables. They are erased with the engine."""
 
-from __future__ import annotations
-
 from metalswarm.docker.data import data_folder
 from metalswarm.docker.store import CONTAINERD_ROOT
 from metalswarm.host.script import HostScript
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Run
-
-__all__ = ["erase_container_records", "remove_stopped_tasks"]
 
 _REMOVE_TASKS = HostScript.load(__package__, "stopped-tasks.sh")
 _ERASE_RECORDS = HostScript.load(__package__, "container-records.sh")

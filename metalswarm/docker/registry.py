@@ -1,7 +1,5 @@
 """The login for the registry of an image."""
 
-from __future__ import annotations
-
 from metalswarm.context import Context
 from metalswarm.docker.image import full_name
 

@@ -1,7 +1,5 @@
 """Docker's package repository, for hosts that have no other source of `docker-ce`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from metalswarm.advice import on_host
@@ -13,8 +11,6 @@ from metalswarm.host.package_managers import Apt
 from metalswarm.host.packages import PROXY, Packages, matches
 from metalswarm.ssh.session import File, Ssh
 from metalswarm.wait import Deadline
-
-__all__ = ["PACKAGE", "Repository", "choose_repository", "ensure_repository"]
 
 PACKAGE = "docker-ce"
 

@@ -1,7 +1,5 @@
 """Spec, result and status of a host's Docker Engine."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -13,21 +11,8 @@ from metalswarm.pki.renewal import ENGINE_RENEW_DAYS, is_due
 from metalswarm.settings.access import Access
 from metalswarm.settings.codec import LOCAL
 from metalswarm.settings.secrets.seeds import rotation_number
-from metalswarm.settings.spec import DATA_ROOT, DockerSpec, EngineRule, Fleet
-
-__all__ = [
-    "ACCEPTS_HOSTS",
-    "FLEET",
-    "PROXY_BOOLEANS",
-    "RENEW_BEFORE_DAYS",
-    "TLS_PORT",
-    "EngineResult",
-    "EngineSpec",
-    "EngineStatus",
-    "describe_fixes",
-    "moved_data",
-]
-
+from metalswarm.settings.sections.docker import DATA_ROOT, DockerSpec
+from metalswarm.settings.spec import EngineRule, Fleet
 
 TLS_PORT = 2376
 

@@ -3,8 +3,6 @@
 Source: moby, daemon/image_store_choice.go.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from enum import StrEnum
@@ -12,19 +10,6 @@ from fnmatch import fnmatchcase
 from typing import Any
 
 from metalswarm.errors import PlanRefused
-
-__all__ = [
-    "CONTAINERD_ROOT",
-    "ImageStore",
-    "chosen_store",
-    "hidden_images",
-    "major_version",
-    "may_reach",
-    "may_use_containerd",
-    "requested_store",
-    "store_in_use",
-    "store_left_by",
-]
 
 CONTAINERD_ROOT = "/var/lib/containerd"
 _FEATURE = "containerd-snapshotter"

@@ -10,8 +10,6 @@ A feature's package has `plan.py` with a :class:`Feature` named `FEATURE`, and `
 - `status.py` tests its result in a whole cluster; see :mod:`metalswarm.features.status`.
 """
 
-from __future__ import annotations
-
 import json
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence

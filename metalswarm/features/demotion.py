@@ -1,7 +1,5 @@
 """A manager that is to lose its role. An update changes its features long before it demotes it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from metalswarm.features.contract import OnHost

@@ -1,7 +1,5 @@
 """All features of a host: read them, and make the changes that need no drain."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass, field

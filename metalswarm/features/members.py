@@ -4,8 +4,6 @@ The first host that changes sends the old and the new members to all hosts. The 
 new ones. No step waits for an operation that Pulumi may not have started.
 """
 
-from __future__ import annotations
-
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Mapping

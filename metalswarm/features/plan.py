@@ -1,7 +1,5 @@
 """Comparison of the features of a host in the state and in the configuration. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from importlib import import_module
 from typing import Any

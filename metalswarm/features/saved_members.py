@@ -1,7 +1,5 @@
 """The members of all clusters in a stack's state. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Calls of the features' hooks when a host of a cluster leaves service, and when it returns."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from importlib import import_module

@@ -1,7 +1,5 @@
 """The result of a feature for a whole cluster. `status.py` of a feature has `observe(ctx, view)`, which returns it."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from dataclasses import dataclass

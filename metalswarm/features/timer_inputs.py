@@ -1,7 +1,5 @@
 """The inputs of the timers that follow from Compose files and secrets, which the configuration does not have."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 from typing import Any

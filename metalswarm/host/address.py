@@ -1,7 +1,5 @@
 """Check that a cluster can use the address of a host. Consul binds to it, whatever interface the swarm uses."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
@@ -16,8 +14,6 @@ from metalswarm.settings.spec import HostSpec, Moment, PowerState
 from metalswarm.ssh.server_end import server_end
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Pending, wait_until
-
-__all__ = ["find_wrong_address", "refuse_wrong_address"]
 
 _CONSUL_RPC = 8300
 # Other hosts may still be installing, or be left out of this update.

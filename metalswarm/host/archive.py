@@ -1,7 +1,5 @@
 """Installation of one program from a release archive that the host downloads and unpacks."""
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import dataclass
 from enum import Enum, StrEnum
@@ -12,18 +10,6 @@ from metalswarm.errors import HostError, HostFault
 from metalswarm.host.download import CANNOT_RUN, SECONDS, CannotRun, checked_digest, download, without_secrets
 from metalswarm.host.script import HostScript
 from metalswarm.ssh.session import Ssh
-
-__all__ = [
-    "ArchiveKind",
-    "ArchiveState",
-    "Step",
-    "archive_kind",
-    "decide_step",
-    "install_member",
-    "lacking_tools",
-    "parse_seen",
-    "stamp_of",
-]
 
 FOLDER = "/var/lib/metalswarm/artifacts"
 """Folder for stamps, which record the archive of each installed program, and for archives during an installation."""

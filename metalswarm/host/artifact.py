@@ -1,18 +1,13 @@
 """Artifacts from the settings on a host: plain files, or programs from release archives."""
 
-from __future__ import annotations
-
 import re
 from urllib.parse import urlsplit
 
 from metalswarm.errors import HostError, HostFault
 from metalswarm.host.archive import archive_kind, install_member
 from metalswarm.host.download import SECONDS, curl_line, download, without_secrets
-from metalswarm.settings.spec import Artifact
+from metalswarm.settings.sections.artifact import Artifact
 from metalswarm.ssh.session import Ssh
-
-__all__ = ["digest_of", "fetch", "fetch_artifact", "parse_digests"]
-
 
 _HEX = re.compile(r"[0-9a-f]{64}")
 

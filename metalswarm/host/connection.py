@@ -1,7 +1,5 @@
 """The SSH connection to a host of the inventory."""
 
-from __future__ import annotations
-
 from metalswarm.context import Context
 from metalswarm.settings.access import Access
 from metalswarm.ssh.session import Ssh

@@ -1,7 +1,5 @@
 """Data folders of services. An update must not replace data that is gone, for example because a disk is not mounted."""
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import dataclass
 
@@ -9,8 +7,6 @@ from metalswarm.advice import on_host
 from metalswarm.errors import HostError, HostFault
 from metalswarm.host.script import HostScript
 from metalswarm.ssh.session import Ssh
-
-__all__ = ["DataFolder", "record_data", "refuse_lost_data"]
 
 
 @dataclass(frozen=True)

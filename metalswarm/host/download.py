@@ -1,7 +1,5 @@
 """Download of a file by the host. The digest is checked before the file gets its final name."""
 
-from __future__ import annotations
-
 import re
 from urllib.parse import urlsplit
 
@@ -9,9 +7,6 @@ from metalswarm.advice import on_host
 from metalswarm.errors import HostError, HostFault
 from metalswarm.host.script import HostScript
 from metalswarm.ssh.session import Ssh
-
-__all__ = ["CANNOT_RUN", "SECONDS", "CannotRun", "checked_digest", "curl_line", "download", "without_secrets"]
-
 
 SECONDS = 600.0
 _UNCHANGED = 45

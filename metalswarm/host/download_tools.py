@@ -1,13 +1,9 @@
 """The programs that a download needs. Debian's installer leaves out curl, the CA certificates and unzip."""
 
-from __future__ import annotations
-
 from metalswarm.host.archive import lacking_tools
 from metalswarm.host.package_managers import packages_of
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Deadline
-
-__all__ = ["ensure_download_tools"]
 
 # Prints the missing packages. A host that has curl and downloads by plain HTTP needs no certificates.
 _LACKING = """

@@ -1,7 +1,5 @@
 """Terminal escape codes in the output of hosts, containers and serial consoles."""
 
-from __future__ import annotations
-
 import re
 
 # Source: ECMA-48. Control sequences such as colours, window titles, and short codes such as character sets.

@@ -1,7 +1,5 @@
 """Facts about a host: system, hardware, clock and addresses, read in one round trip."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
@@ -13,22 +11,6 @@ from metalswarm.host.hardware import Disk, Nic
 from metalswarm.host.redundancy import Array, BondState, parse_arrays, parse_bonds
 from metalswarm.host.script import HostScript
 from metalswarm.ssh.session import Ssh
-
-__all__ = [
-    "NOTE_KERNEL",
-    "Facts",
-    "FileSystem",
-    "Nic",
-    "Release",
-    "Skew",
-    "in_step",
-    "measure_skew",
-    "observe_facts",
-    "parse_facts",
-    "read_release",
-    "skew_of",
-]
-
 
 # Folders that Metalswarm, Consul and containerd write to. The engine's data folder is an argument of the script.
 _FOLDERS = ("/etc", "/var/lib/metalswarm", "/var/lib/consul", "/var/lib/containerd")

@@ -1,7 +1,5 @@
 """The reason why a service does not start: a line of its journal, and the cure for files that a power cut damaged."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -9,8 +7,6 @@ from dataclasses import dataclass
 from metalswarm.advice import on_host
 from metalswarm.errors import HostError, HostFault
 from metalswarm.ssh.session import Ssh
-
-__all__ = ["Failure", "cause_of", "cure_for", "find_failure", "refuse_damaged"]
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,5 @@
 """Ports that a firewall closes between the hosts of a cluster, and the commands that open them."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -19,23 +17,6 @@ from metalswarm.settings.models.feature_ports import VRRP, FeaturePort, feature_
 from metalswarm.settings.sections.layout import addresses_of
 from metalswarm.settings.spec import EngineRule, Fleet, HostSpec, PowerState
 from metalswarm.ssh.session import Ssh
-
-__all__ = [
-    "Answer",
-    "Filter",
-    "blocked",
-    "blocked_by_peer",
-    "check_ports",
-    "client_addresses",
-    "find_peer",
-    "member_addresses",
-    "needed_ports",
-    "observe_filter",
-    "open_advice",
-    "open_command",
-    "was_ready",
-]
-
 
 _SWARM, _GOSSIP, _ENGINE = "2377/tcp", ("7946/tcp", "7946/udp"), "2376/tcp"
 _CONSUL_RPC, _CONSUL_GOSSIP = "8300/tcp", ("8301/tcp", "8301/udp")

@@ -1,15 +1,11 @@
 """Detection of replaced hardware under an existing host name, from the settings and the BMCs."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 
 from metalswarm.cluster.verdict import Refuse
 from metalswarm.settings.spec import Purpose
 from metalswarm.settings.values.identifiers import same_serial, same_uuid
-
-__all__ = ["accept_metal", "differences", "is_replaced", "other_bmc", "refuse_other_metal", "same_guid"]
 
 
 def differences(old: Mapping[str, Any], new: Mapping[str, Any]) -> tuple[str, ...]:

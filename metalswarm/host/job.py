@@ -1,7 +1,5 @@
 """Scripts that systemd runs to their end on a host. They survive a lost connection, and the next run waits for them."""
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import os
@@ -24,19 +22,6 @@ from metalswarm.host.script_trace import failed_command, traced, without_trace
 from metalswarm.settings.access import Access
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Deadline, Pending, Run, wait_until
-
-__all__ = [
-    "Job",
-    "JobFailed",
-    "JobState",
-    "JobStatus",
-    "await_earlier_job",
-    "observe_job",
-    "parse_job",
-    "run_job",
-    "run_local_job",
-]
-
 
 _PROPERTIES = "LoadState,ActiveState,SubState,Result,ExecMainStatus,Description,InvocationID"
 # A memory file system: neither the script nor its input reaches a disk.

@@ -1,7 +1,5 @@
 """A lock on a host that lasts no longer than the process that took it, so nobody ever has to break it."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from contextlib import ExitStack, suppress

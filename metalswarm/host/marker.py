@@ -1,7 +1,5 @@
 """Ownership marker: a file on the host with its owner and incarnation. A reinstall removes it."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict, dataclass, replace
 from enum import StrEnum
@@ -9,9 +7,6 @@ from enum import StrEnum
 from metalswarm.advice import on_host
 from metalswarm.errors import HostError, HostFault
 from metalswarm.ssh.session import Ssh
-
-__all__ = ["MARKER_PATH", "Marker", "MarkerState", "parse_marker", "read_marker", "write_marker"]
-
 
 MARKER_PATH = "/var/lib/metalswarm/marker.json"
 _FORMAT = 1

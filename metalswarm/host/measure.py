@@ -1,7 +1,5 @@
 """Speed of a host in what tuning profiles change: processor, network, and logs of containers."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -11,9 +9,6 @@ from metalswarm.errors import HostError, HostFault
 from metalswarm.host.connection import connect
 from metalswarm.paths import path_exists
 from metalswarm.ssh.session import Ssh
-
-__all__ = ["MEASURES", "keep_speeds", "kept_speeds", "measure_hosts"]
-
 
 MEASURES: Mapping[str, str] = {"CPU": "MB/s", "network": "Mb/s", "container log": "lines/s"}
 """Measures with their units."""

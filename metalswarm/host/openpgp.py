@@ -1,14 +1,10 @@
 """OpenPGP public keys (RFC 4880), read without gpg, which many images lack. No I/O."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import re
 import textwrap
 from collections.abc import Iterator
-
-__all__ = ["pinned_key"]
 
 _BEGIN, _END = (f"-----{word} PGP PUBLIC KEY BLOCK-----" for word in ("BEGIN", "END"))
 _ARMOR = re.compile(rf"{_BEGIN}\n(?:.+: .*\n)*\n((?:[A-Za-z0-9+/]+=*\n)+)(=[A-Za-z0-9+/]{{4}}\n)?{_END}")

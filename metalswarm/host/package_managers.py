@@ -1,7 +1,5 @@
 """Package managers: apt for the Debian family, dnf and yum for the RHEL family."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Sequence
 
@@ -13,20 +11,6 @@ from metalswarm.script_files import read_script
 from metalswarm.ssh.process import Completed
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Deadline
-
-__all__ = [
-    "Apt",
-    "Dnf",
-    "older_version",
-    "packages_of",
-    "parse_list",
-    "parse_locks",
-    "parse_madison",
-    "parse_query",
-    "parse_status",
-    "source_failures",
-]
-
 
 _QUIETLY = read_script(__package__, "apt.sh")
 

@@ -1,7 +1,5 @@
 """Common interface of the package managers, and waiting for their locks."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from abc import ABC, abstractmethod
@@ -15,25 +13,6 @@ from metalswarm.host.script import HostScript
 from metalswarm.ssh.process import Completed
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Deadline, Pending, wait_until
-
-__all__ = [
-    "PROXY",
-    "Downloaded",
-    "Packages",
-    "WouldRemove",
-    "attempt",
-    "choose",
-    "first_boot_ended",
-    "is_locked",
-    "judge",
-    "last_output",
-    "lock_holder",
-    "matches",
-    "parse_holder",
-    "parse_status",
-    "passes",
-    "unstoppable",
-]
 
 # Exports the proxy settings of /etc/environment, which systemd and some sudo rules leave out. It is no shell script.
 PROXY = r"""

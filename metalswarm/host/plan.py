@@ -1,7 +1,5 @@
 """Decisions about a host that answers: identity, requirements and ownership. No I/O."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -11,33 +9,13 @@ from fnmatch import fnmatchcase
 from metalswarm.advice import by_bmc, clock_wrong, disk_full, disk_read_only, on_host
 from metalswarm.errors import HostError, HostFault
 from metalswarm.host import identity
-from metalswarm.host.facts import Facts, Nic, Skew
-from metalswarm.host.hardware import MEASURED, Disk, fitting, is_nic
+from metalswarm.host.facts import Facts, Skew
+from metalswarm.host.hardware import MEASURED, Disk, Nic, fitting, is_nic
 from metalswarm.host.marker import MARKER_PATH, Marker, MarkerState
 from metalswarm.host.redundancy import find_degraded
 from metalswarm.host.spec import ReadyResult, ReadySpec
 from metalswarm.settings.sections.requirements import Amount, DiskSpec, NicSpec, spell_size
 from metalswarm.settings.values.identifiers import same_serial, same_uuid
-
-__all__ = [
-    "BootState",
-    "Claim",
-    "Shortfall",
-    "boot_state",
-    "check_identity",
-    "claim",
-    "clock_lacks",
-    "degraded",
-    "disk_shortfalls",
-    "hardware",
-    "other_metal",
-    "prove_new_incarnation",
-    "refuse_other_metal",
-    "released",
-    "requirements",
-    "shortfalls",
-]
-
 
 # A larger tolerance if only the kernel's count is known: page tables and firmware reserve more.
 _KERNELS_SHARE = 0.06

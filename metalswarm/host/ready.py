@@ -1,7 +1,5 @@
 """Ready state of a host: reachable, identified, booted, meeting the requirements, and claimed by this stack."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
@@ -15,28 +13,13 @@ from metalswarm.host.firewall import check_ports
 from metalswarm.host.marker import Marker, MarkerState, read_marker, write_marker
 from metalswarm.host.package_managers import packages_of
 from metalswarm.host.packages import first_boot_ended
-from metalswarm.host.plan import BootState, Claim, boot_state, hardware, prove_new_incarnation, requirements
+from metalswarm.host.plan import BootState, Claim, boot_state, hardware, requirements
 from metalswarm.host.spec import ReadyResult, ReadySpec, ReadyStatus
 from metalswarm.settings.access import Access
 from metalswarm.settings.spec import HostSpec
 from metalswarm.ssh.pool import ProbablyRunning
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import LOOK_SECONDS, Deadline, Pending, wait_until
-
-__all__ = [
-    "ReadyResult",
-    "ReadySpec",
-    "ReadyStatus",
-    "await_booted",
-    "await_set_up",
-    "check_enough",
-    "make_ready",
-    "observe_ready",
-    "port_warnings",
-    "prove_new_incarnation",
-    "release_host",
-    "write_claim",
-]
 
 
 def await_set_up(ssh: Ssh, deadline: Deadline) -> None:

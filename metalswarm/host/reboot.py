@@ -1,7 +1,5 @@
 """Reboot of a host over SSH, confirmed by a new boot id."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict, dataclass
 from enum import StrEnum
@@ -13,8 +11,6 @@ from metalswarm.settings.access import Access
 from metalswarm.ssh.pool import SshPool
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Deadline, Pending, wait_until
-
-__all__ = ["RebootMove", "RebootNote", "decide_reboot", "read_boot_id", "read_note", "reboot", "write_note"]
 
 
 @dataclass(frozen=True)

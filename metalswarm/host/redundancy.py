@@ -1,13 +1,9 @@
 """Software RAID arrays and bonds of a host, and which of them have lost a member. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from metalswarm.advice import on_host
-
-__all__ = ["Array", "BondState", "find_degraded", "parse_arrays", "parse_bonds"]
 
 
 @dataclass(frozen=True)

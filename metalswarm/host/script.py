@@ -3,8 +3,6 @@
 A script prints one fact on each line: the name of a field, a space, and the value.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 import shlex

@@ -1,11 +1,6 @@
 """Command at which a shell script failed, from the lines that the shell prints with `set -v` when it reads them."""
 
-from __future__ import annotations
-
 import re
-
-__all__ = ["failed_command", "traced", "without_trace"]
-
 
 _LONGEST = 160
 # Last line of a compound command, and the start of its first one.

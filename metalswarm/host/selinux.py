@@ -5,8 +5,6 @@ that systemd starts itself is an init script (`initrc_t`), whose rsync is confin
 Source: selinux-policy of CentOS Stream 9, modules init, unconfined and rsync.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from enum import StrEnum
 
@@ -14,8 +12,6 @@ from metalswarm.advice import on_host
 from metalswarm.errors import HostError, HostFault
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Run
-
-__all__ = ["Mode", "enable_booleans", "read_mode"]
 
 _FILES = "/sys/fs/selinux"
 # Each change of a boolean rebuilds the policy.

@@ -1,7 +1,5 @@
 """systemd units on a host: write, enable, start, and wait until active."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -12,23 +10,6 @@ from metalswarm.host.failure import find_failure, refuse_damaged
 from metalswarm.host.script import HostScript
 from metalswarm.ssh.session import File, Ssh
 from metalswarm.wait import Deadline, Pending, wait_until
-
-__all__ = [
-    "UNIT_FOLDER",
-    "UnitState",
-    "ensure_active",
-    "ensure_unit",
-    "ensure_units",
-    "forget_failure",
-    "observe_unit",
-    "observe_units",
-    "parse_show",
-    "remove_unit",
-    "restart",
-    "start",
-    "stop",
-]
-
 
 _PROPERTIES = "LoadState,ActiveState,SubState,UnitFileState,MainPID,NeedDaemonReload,Job,Type"
 UNIT_FOLDER = "/etc/systemd/system"

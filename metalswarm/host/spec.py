@@ -1,7 +1,5 @@
 """Requirements for a ready host, and the data reported about it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
@@ -10,8 +8,6 @@ from metalswarm.settings.codec import LOCAL
 from metalswarm.settings.sections.layout import NetworkSpec
 from metalswarm.settings.sections.requirements import Expectations
 from metalswarm.settings.spec import Fleet, OnLeave, ReadyFloors
-
-__all__ = ["ReadyResult", "ReadySpec", "ReadyStatus"]
 
 
 @dataclass(frozen=True)

@@ -1,12 +1,8 @@
 """Tar archives in memory."""
 
-from __future__ import annotations
-
 import io
 import tarfile
 from collections.abc import Mapping
-
-__all__ = ["pack_files"]
 
 
 def pack_files(files: Mapping[str, bytes]) -> bytes:

@@ -1,7 +1,5 @@
 """Files on this workstation: writing without half a file, checks of the data folder, and the lock of an update."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import shlex
@@ -15,20 +13,6 @@ import yaml
 from metalswarm.errors import SettingsError
 from metalswarm.paths import is_dir, is_file, path_exists
 from metalswarm.settings.data_folder import DataFolder
-
-__all__ = [
-    "check_data",
-    "check_folder",
-    "create_files",
-    "draft_of",
-    "is_locked",
-    "left_behind",
-    "needed",
-    "reason",
-    "refuse_existing",
-    "write_file",
-]
-
 
 _EFFECTIVE = os.access in os.supports_effective_ids
 # Copies the arguments into the directory $0. The `cp` of macOS has neither `--update` nor `--parents`.

@@ -1,13 +1,9 @@
 """Path of the manual, which is part of the package."""
 
-from __future__ import annotations
-
 import sysconfig
 from pathlib import Path
 
 from metalswarm.paths import is_file
-
-__all__ = ["manual", "settings_page"]
 
 _CHECKOUT = Path(__file__).resolve().parents[2] / "docs"
 # Where `pip` puts the data files of pyproject.toml.

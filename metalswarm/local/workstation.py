@@ -1,12 +1,8 @@
 """The machine on which Metalswarm runs: its operating system and its cache directory."""
 
-from __future__ import annotations
-
 import os
 import platform
 import shutil
-
-__all__ = ["docker_temporary", "refuse_windows", "user_cache"]
 
 
 def refuse_windows() -> None:

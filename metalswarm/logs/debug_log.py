@@ -4,8 +4,6 @@ Secrets travel in standard input and output, in HTTP headers and bodies, and in 
 these is logged, and of an exception only its type.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import re

@@ -1,7 +1,5 @@
 """An HTTP client whose requests appear in the debug log."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import httpx

@@ -1,7 +1,5 @@
 """Log of an update: its operations with their times, progress lines and actions."""
 
-from __future__ import annotations
-
 import json
 import threading
 import time
@@ -13,8 +11,6 @@ from typing import IO, Any
 
 from metalswarm.actions import Action, Verb
 from metalswarm.masking import masked
-
-__all__ = ["Operation", "UpdateLog", "read_log", "read_logs"]
 
 # Enough to know how long an installation usually takes after some small updates.
 _KEPT = 20

@@ -1,7 +1,5 @@
 """BIOS settings of one host, in its vendor's names. The BMC keeps changes as pending until the next boot."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from difflib import get_close_matches
@@ -12,8 +10,6 @@ from metalswarm.context import Context
 from metalswarm.errors import PlanRefused
 from metalswarm.machine.identity import refuse_other_machine
 from metalswarm.settings.access import BmcAddress, BmcProtocol
-
-__all__ = ["differing", "read_bios", "stage_bios"]
 
 # A change takes this many times the requests of a read.
 _STAGE_VISITS = 3

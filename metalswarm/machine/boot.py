@@ -1,11 +1,10 @@
 """First boot of a machine incarnation: decide on an install, and set the boot device."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from metalswarm.bmc.interface import BootTarget, Power
 from metalswarm.cluster.quorum import Rule, waives
+from metalswarm.cluster.verdict import Keep, Refuse
 from metalswarm.context import Context
 from metalswarm.errors import BmcError, HostError, HostFault
 from metalswarm.host.identity import other_bmc, same_guid
@@ -22,17 +21,7 @@ from metalswarm.machine.install import (
 from metalswarm.machine.media import medium_service, remove_left_medium
 from metalswarm.machine.observe import is_off, observe_marker, observe_power
 from metalswarm.machine.over_ssh import is_over_ssh, refuse_abandoning
-from metalswarm.machine.plan import (
-    BootState,
-    Decision,
-    Install,
-    Keep,
-    MissingMarker,
-    Probe,
-    Refuse,
-    decide_again,
-    decide_boot,
-)
+from metalswarm.machine.plan import BootState, Decision, Install, MissingMarker, Probe, decide_again, decide_boot
 from metalswarm.machine.power import keep_power, power_off_seconds, reach_power, switch_off, switch_on
 from metalswarm.machine.records import Entry, HostRecords
 from metalswarm.machine.spec import MachineSpec
@@ -40,20 +29,6 @@ from metalswarm.machine.unsaved import continue_installation
 from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.spec import FirmwareMode, HostFacts, PowerState
 from metalswarm.wait import Pending, wait_until
-
-__all__ = [
-    "BootResult",
-    "arm_boot",
-    "boot_again",
-    "disarm_boot",
-    "keep_boot",
-    "lasting_device",
-    "observe_boot",
-    "power_first",
-    "refuse_lower_generation",
-    "retire_metal",
-    "still_installs",
-]
 
 
 def retire_metal(ctx: Context, spec: MachineSpec, guid: str) -> None:

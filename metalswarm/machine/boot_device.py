@@ -1,7 +1,5 @@
 """Requests for a boot device, in the boot mode of the machine's firmware."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 
@@ -11,16 +9,6 @@ from metalswarm.context import Context
 from metalswarm.errors import BmcError, HostError
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.wait import Run
-
-__all__ = [
-    "booted_by_uefi",
-    "boots_installer",
-    "remove_network_boot",
-    "request_boot",
-    "request_installer",
-    "request_network_boot",
-]
-
 
 # The deadline of the BMC's session goes on meanwhile. A running host answers in well under a second.
 _LOOK_SECONDS = 5.0

@@ -3,8 +3,6 @@
 Serial over LAN has no history, so a thread listens during the wait.
 """
 
-from __future__ import annotations
-
 import re
 import threading
 from collections.abc import Iterator
@@ -15,8 +13,6 @@ from metalswarm.errors import SILENT, HostError, MetalError
 from metalswarm.host.escape_codes import strip_escape_codes
 from metalswarm.settings.access import BmcAddress, BmcProtocol
 from metalswarm.wait import Run
-
-__all__ = ["last_lines", "showing_console"]
 
 # A host that runs answers sooner, and firmware prints nothing of interest before.
 _BEGIN_SECONDS = 10.0

@@ -1,7 +1,5 @@
 """Fencing: the power of a host that others replace. A silent host may only be cut off, and still serve its clients."""
 
-from __future__ import annotations
-
 from metalswarm.bmc.interface import Power
 from metalswarm.cluster.eviction import fence_edit, newly_fenced, undo_heal
 from metalswarm.context import Context, FencedHost

@@ -1,15 +1,11 @@
 """Check that a BMC still belongs to its host. Another one may have taken its address, for example by DHCP."""
 
-from __future__ import annotations
-
 from metalswarm.bmc.interface import Bmc
 from metalswarm.cluster.quorum import Rule, waives
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault, SettingsError
 from metalswarm.host.identity import accept_metal, other_bmc, same_guid
 from metalswarm.settings.access import BmcAddress
-
-__all__ = ["other_machine", "other_machine_error", "refuse_other_machine"]
 
 
 def other_machine(ctx: Context, address: BmcAddress, bmc: Bmc, *, erases: bool = False) -> str:

@@ -1,7 +1,5 @@
 """Installation of a host's system by the boot service: arm it, wait for it, and end it."""
 
-from __future__ import annotations
-
 import secrets
 from dataclasses import dataclass, replace
 
@@ -24,21 +22,6 @@ from metalswarm.settings.access import Access, BmcAddress, BmcProtocol
 from metalswarm.settings.secrets.credentials import correction
 from metalswarm.settings.sections.installation import BootMethod, BootSpec, InstallSpec, System
 from metalswarm.ssh.keys import authorized_keys
-
-__all__ = [
-    "Installed",
-    "await_install",
-    "begin_over_ssh",
-    "boot_installer",
-    "cancel_install",
-    "end_install",
-    "is_armed",
-    "is_dropped",
-    "is_installed",
-    "is_underway",
-    "prepare_over_ssh",
-    "read_progress",
-]
 
 _SYNC_SECONDS = 120.0
 _ON_MEDIUM = "its virtual CD"

@@ -1,7 +1,5 @@
 """Start and end of a machine incarnation: make its system ready, and release the host."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from functools import partial
@@ -26,8 +24,6 @@ from metalswarm.machine.power import reach_power
 from metalswarm.machine.records import Entry, HostRecords
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.settings.access import Access, BmcAddress
-
-__all__ = ["begin_incarnation", "end_incarnation", "find_end"]
 
 # Short looks in a destroy. If they prove nothing, the usual deadlines follow.
 _SSH_SECONDS = 2.0

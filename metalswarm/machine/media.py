@@ -4,8 +4,6 @@ One operation inserts the CD, switches the power and ejects the CD, so an update
 leaves nothing in the BMC.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
@@ -28,16 +26,6 @@ from metalswarm.netboot.server.task_archive import task_archive
 from metalswarm.netboot.task import MEDIUM_PREFIX, PORT, TEST_MEDIUM, Event
 from metalswarm.settings.sections.installation import BootMethod, BootSpec
 from metalswarm.settings.spec import LastingBoot
-
-__all__ = [
-    "booting_from_medium",
-    "check_medium",
-    "medium_service",
-    "removal_advice",
-    "remove_left_medium",
-    "remove_medium",
-    "try_medium",
-]
 
 
 def medium_service(ctx: Context, spec: MachineSpec) -> BootSpec | None:

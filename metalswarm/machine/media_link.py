@@ -1,7 +1,5 @@
 """The network through which a RAM system on a virtual CD reaches the boot service."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address, ip_interface, ip_network
 
 from metalswarm.context import Context
@@ -14,8 +12,6 @@ from metalswarm.netboot.task import PORT
 from metalswarm.settings.sections.installation import BootSpec
 from metalswarm.settings.sections.layout import Bond, NetworkSpec
 from metalswarm.wait import LOOK_SECONDS
-
-__all__ = ["check_route", "plan_link"]
 
 _CONNECT = ("timeout", "10", "bash", "-c", ': <"/dev/tcp/$0/$1"')
 _NOT_CONNECTED = (1, 124)

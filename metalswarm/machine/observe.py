@@ -1,7 +1,5 @@
 """State of one host: chassis power from its BMC, ownership marker over SSH."""
 
-from __future__ import annotations
-
 from metalswarm.advice import by_bmc
 from metalswarm.bmc.interface import BootDevice, BootTarget, Power
 from metalswarm.context import Context
@@ -13,9 +11,6 @@ from metalswarm.machine.spec import MachineSpec
 from metalswarm.settings.access import Access, BmcAddress
 from metalswarm.ssh.known_hosts import Contradiction
 from metalswarm.wait import Deadline
-
-__all__ = ["LOOK", "is_off", "netboot_tried", "observe_marker", "observe_power", "own_power", "tell_netboot"]
-
 
 # A running host answers in well under a second. This limits the wait for one that does not.
 _MARKER_SECONDS = 10.0

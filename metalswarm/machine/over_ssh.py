@@ -1,7 +1,5 @@
 """Installation with `boot.method: ssh`. Each run looks at the system that answers, and continues from there."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
@@ -36,8 +34,6 @@ from metalswarm.netboot.task import PORT, Event, InstallTask
 from metalswarm.settings.sections.installation import LOOPBACK, BootMethod, BootSpec
 from metalswarm.ssh.keys import authorized_keys
 from metalswarm.ssh.session import Ssh
-
-__all__ = ["FIRST_LOGIN_SECONDS", "SshInstall", "expecting_new_system", "is_over_ssh", "refuse_abandoning"]
 
 FIRST_LOGIN_SECONDS = 45.0
 """A first boot may install the login key this long after sshd has started."""

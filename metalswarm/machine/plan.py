@@ -1,7 +1,5 @@
 """Decisions about a host's boot and power: keep, start, probe, install, or refuse."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Protocol
@@ -11,34 +9,6 @@ from metalswarm.cluster.verdict import Keep, Refuse
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.settings.sections.installation import BootMethod
 from metalswarm.settings.spec import Fleet, HostSpec, OnLeave, PowerState
-
-__all__ = [
-    "OFF",
-    "SEEN_WRONG",
-    "BootDisk",
-    "BootState",
-    "Decision",
-    "DeleteReason",
-    "DiskLoss",
-    "Install",
-    "Keep",
-    "MarkerFields",
-    "MissingMarker",
-    "Probe",
-    "Refuse",
-    "decide_again",
-    "decide_boot",
-    "disk_loss",
-    "ends_incarnation",
-    "installs_over_ssh",
-    "is_destroying_cluster",
-    "is_left_alone",
-    "is_wiped",
-    "leave_action",
-    "possible_action",
-    "unseen",
-    "wipes",
-]
 
 _POOL_TOO = "If its pool has a `generation`, move the host to a pool without one"
 

@@ -1,7 +1,5 @@
 """Chassis power of an incarnation."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from dataclasses import replace
 
@@ -25,18 +23,6 @@ from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.sections.installation import BootSpec
 from metalswarm.settings.spec import OnLeave, PowerState
 from metalswarm.wait import Pending, wait_until
-
-__all__ = [
-    "keep_power",
-    "power_off_seconds",
-    "reach_power",
-    "read_power",
-    "read_restore",
-    "release_power",
-    "settle_restore",
-    "switch_off",
-    "switch_on",
-]
 
 
 def power_off_seconds(ctx: Context) -> float:

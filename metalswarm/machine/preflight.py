@@ -1,7 +1,5 @@
 """Checks of a reinstallation while the host is still in service."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 
@@ -17,8 +15,6 @@ from metalswarm.netboot.boot_host import ensure_service, read_kernels
 from metalswarm.netboot.server.fit import OTHER_BOOT_HOST, unstartable_mirror
 from metalswarm.settings.sections.installation import BootMethod, BootSpec, InstallSpec
 from metalswarm.settings.spec import Fleet, OnLeave
-
-__all__ = ["check_destroyed", "check_install", "check_leavers"]
 
 
 class _Checked(set[str]):

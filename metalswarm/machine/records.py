@@ -1,7 +1,5 @@
 """Host records: local data about each host's last incarnation, for times when the host does not answer."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterable, Mapping
@@ -12,8 +10,6 @@ from typing import Any, ClassVar
 
 from metalswarm.errors import HostError, HostFault
 from metalswarm.local.local_files import needed, reason
-
-__all__ = ["Entry", "HostKeys", "HostRecords"]
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,5 @@
 """Wait for the reports of a server that boots from the network."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 
@@ -18,9 +16,6 @@ from metalswarm.netboot.task import Event
 from metalswarm.settings.access import Access, BmcAddress
 from metalswarm.settings.sections.installation import BootMethod, BootSpec
 from metalswarm.wait import LOOK_SECONDS, Pending, wait_until
-
-__all__ = ["await_report"]
-
 
 _SSH_SECONDS = 5.0
 _STARTED = Finding(

@@ -1,15 +1,11 @@
 """Spec of a host's chassis: BMC, power and boot device."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from metalswarm.settings.access import Access, BmcAddress
 from metalswarm.settings.codec import LOCAL
 from metalswarm.settings.sections.installation import InstallSpec
 from metalswarm.settings.spec import FirmwareMode, Fleet, LastingBoot, OnLeave, PowerRestore, PowerState, Purpose
-
-__all__ = ["MachineSpec", "generation_of"]
 
 
 def generation_of(incarnation: str) -> int:

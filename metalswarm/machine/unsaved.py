@@ -1,7 +1,5 @@
 """Changes of killed runs. The state does not show them, because the engine writes it at the end of a run."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping
 from contextlib import suppress
@@ -17,19 +15,6 @@ from metalswarm.paths import path_exists
 from metalswarm.settings.data_folder import DataFolder
 from metalswarm.settings.spec import Fleet
 from metalswarm.wait import Pending, Run, wait_until
-
-__all__ = [
-    "Operation",
-    "UnsavedChange",
-    "await_end",
-    "begun_generation",
-    "continue_installation",
-    "find_erased",
-    "find_leftovers",
-    "read_lines",
-    "read_unsaved",
-]
-
 
 Operation = Literal["create", "update", "delete"]
 

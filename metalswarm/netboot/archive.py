@@ -1,13 +1,9 @@
 """The program for the boot host as one file, which Python runs without an installation."""
 
-from __future__ import annotations
-
 import io
 import zipfile
 from functools import cache
 from pathlib import Path
-
-__all__ = ["boot_program"]
 
 _ROOT = Path(__file__).parents[2]
 _MODULES = (

@@ -1,7 +1,5 @@
 """Installations that are armed on a boot host: their tasks, virtual CDs and reports."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import threading
@@ -20,20 +18,6 @@ from metalswarm.netboot.task import ARMED_SECONDS, LEASE_SECONDS, Event, Install
 from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.sections.installation import BootMethod, BootSpec, Dhcp
 from metalswarm.wait import LOOK_SECONDS
-
-__all__ = [
-    "Report",
-    "arm_task",
-    "forget_task",
-    "has_task",
-    "has_task_of",
-    "keep_task",
-    "make_medium",
-    "read_reports",
-    "read_requests",
-    "read_task",
-    "revoke_medium",
-]
 
 _MEDIUM_SECONDS = 600.0  # those of all hosts may be built at once
 

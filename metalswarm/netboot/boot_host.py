@@ -1,7 +1,5 @@
 """The boot host: preparation and removal of its service."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os
@@ -27,17 +25,6 @@ from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.sections.installation import LOOPBACK, BootMethod, BootSpec, Dhcp, System
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Pending, Run, wait_until
-
-__all__ = [
-    "TELL_DNSMASQ",
-    "ensure_service",
-    "keep_serving",
-    "reach_service",
-    "read_kernels",
-    "remove_service",
-    "run_script",
-    "service_address",
-]
 
 # Tests that use the same machine as their boot host set the variable.
 _ROOT = f"{os.environ.get('METALSWARM_TEST_VAR_LIB', '/var/lib')}/metalswarm-boot"

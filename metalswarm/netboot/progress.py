@@ -1,7 +1,5 @@
 """Progress of a network boot until the server itself reports: what was seen, and what to do next. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
@@ -9,8 +7,6 @@ from metalswarm.local.manual import manual
 from metalswarm.netboot.server.dhcp import DhcpRequest, Sender
 from metalswarm.netboot.task import PORT
 from metalswarm.settings.sections.installation import BootMethod, BootSpec, Dhcp
-
-__all__ = ["BootSigns", "Finding", "explain"]
 
 _ANSWER_SECONDS = 10.0
 """Seconds in which a server's next step follows a request. dnsmasq first looks for other owners of an address."""

@@ -1,7 +1,5 @@
 """Documents for cloud-init and installers: who a machine is, who may log in, and its network. No I/O."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Network
 from typing import Any
 
@@ -10,8 +8,6 @@ import yaml
 from metalswarm.settings.access import Access
 from metalswarm.settings.checking.answers import fill_answers
 from metalswarm.settings.sections.installation import BootSpec, Installer
-
-__all__ = ["answers", "find_disk", "network_config", "user_data"]
 
 _MAC = "{mac}"
 """Placeholder for the MAC of the card that booted."""

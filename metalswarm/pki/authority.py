@@ -1,7 +1,5 @@
 """Certificate authorities, derived from the stack's seed instead of stored."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field
@@ -17,20 +15,6 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from metalswarm.pki.secrets import derive_ec_key, derive_serial
 from metalswarm.settings.secrets.seeds import Seeds, seed_of, split_number
-
-__all__ = [
-    "BOTH",
-    "Authority",
-    "Usage",
-    "admits_hosts",
-    "generation_of",
-    "generations_in",
-    "joined",
-    "own_generation",
-    "trusted",
-    "trusted_for_users",
-]
-
 
 _EPOCH = datetime(2024, 1, 1, tzinfo=UTC)
 _YEARS = 20

@@ -1,7 +1,5 @@
 """Certificates of hosts. The private key is made on the host and never leaves it."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
@@ -21,20 +19,6 @@ from metalswarm.pki.secrets import derive_ec_key, derive_serial
 from metalswarm.settings.secrets.seeds import Seeds, seed_of
 from metalswarm.ssh.session import File, Ssh
 from metalswarm.wait import Deadline
-
-__all__ = [
-    "CertificateResult",
-    "CertificateSpec",
-    "CertificateState",
-    "client_certificate",
-    "end_of_certificate",
-    "ensure_host_certificate",
-    "foreign_namesake",
-    "remove_host_certificate",
-    "signing_reason",
-    "specimen_of_host",
-    "yearly_client_certificate",
-]
 
 _TWO_YEARS = 731
 

@@ -1,14 +1,10 @@
 """Expiry of host certificates, as commands report it. No I/O."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from metalswarm.pki.renewal import ALERT_DAYS
 from metalswarm.settings.spec import EngineRule, HostSpec
-
-__all__ = ["EXPIRED", "Expiry", "expiries_of", "renewal_step"]
 
 EXPIRED = "certificate has expired"
 """Part of OpenSSL's error for a server with such a certificate."""

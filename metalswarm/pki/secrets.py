@@ -1,7 +1,5 @@
 """Derived secrets of a cluster: identity, Consul's gossip key and tokens."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import uuid
@@ -14,9 +12,6 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from metalswarm.masking import keep_secrets
 from metalswarm.settings.secrets.seeds import Seeds, seed_of
-
-__all__ = ["SEED_BYTES", "ClusterSecrets", "Rotation", "derive", "derive_ec_key", "derive_serial", "fingerprint"]
-
 
 SEED_BYTES = 32
 _SALT = b"metalswarm/1"

@@ -3,8 +3,6 @@
 Programs import this module too, so the functions import the modules that need `cryptography`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

@@ -1,11 +1,7 @@
 """The certificate that a running service presents. After an interrupted renewal it is older than its file."""
 
-from __future__ import annotations
-
 from metalswarm.pki.certificates import end_of_certificate
 from metalswarm.ssh.session import Ssh
-
-__all__ = ["first_end", "served_end"]
 
 # s_client prints the server's certificate even if the handshake then fails. It needs none of the system's CAs, which
 # take longer to load than all the rest.

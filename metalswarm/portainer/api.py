@@ -1,7 +1,5 @@
 """Client of the server's HTTP API, through the SSH connection to its host."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -15,8 +13,6 @@ from metalswarm.errors import ClusterError
 from metalswarm.logs.logged_http import LoggedClient
 from metalswarm.portainer.console import WEB_PORT
 from metalswarm.ssh.session import Ssh
-
-__all__ = ["Agent", "Environment", "PortainerApi", "PortainerRefused", "PortainerSilent", "open_api"]
 
 # The server takes a first snapshot of an environment before it answers.
 _SECONDS = 60.0

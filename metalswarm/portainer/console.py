@@ -1,11 +1,7 @@
 """Address of Portainer's console."""
 
-from __future__ import annotations
-
 from metalswarm.settings.access import with_port
 from metalswarm.settings.spec import ClusterSpec, Fleet
-
-__all__ = ["WEB_PORT", "console_url"]
 
 WEB_PORT = 9443
 """Port of the console and of the API, with TLS."""

@@ -4,8 +4,6 @@ An agent reads its node's role and looks up its peers only when it starts. So it
 demotion, and after a start without a network, as may happen after a power cut.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from metalswarm.actions import Action, Verb

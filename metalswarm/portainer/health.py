@@ -1,7 +1,5 @@
 """Comparison of Portainer's view of its cluster with the swarm. Running tasks do not prove that the console works."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Registration of a cluster with its Portainer: licence key, and the environment with an agent on each node."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from metalswarm.compose.generated.portainer import AGENTS
@@ -15,8 +13,6 @@ from metalswarm.settings.spec import ClusterSpec, PortainerSpec
 from metalswarm.swarm.managers import any_manager
 from metalswarm.swarm.tasks.forced_update import replace_tasks
 from metalswarm.wait import Deadline, Pending, wait_until
-
-__all__ = ["AGENTS_URL", "is_registered", "log_in", "register", "restart_agents"]
 
 # Swarm resolves this name to the addresses of all agents.
 AGENTS_URL = "tcp://tasks.agent:9001"

@@ -1,7 +1,5 @@
 """The step before an update of Portainer's Docker stack: a new password."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
@@ -15,8 +13,6 @@ from metalswarm.swarm.managers import any_manager
 from metalswarm.swarm.tasks.listing import read_candidates, task_of
 from metalswarm.swarm.tasks.placement import NodeCandidate, Task
 from metalswarm.volumes.stock.copies import off_limits
-
-__all__ = ["data_host", "prepare_update"]
 
 _CONSTRAINT = f"node.labels.{HOST_LABEL} == "
 

@@ -1,11 +1,7 @@
 """The checkout whose code runs, if any."""
 
-from __future__ import annotations
-
 from importlib.util import find_spec
 from pathlib import Path
-
-__all__ = ["CHECKOUT", "GET_PULUMI"]
 
 # Only a checkout has the virtual servers.
 CHECKOUT: Path | None = Path(__file__).resolve().parents[2] if find_spec("lab") else None

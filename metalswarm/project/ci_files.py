@@ -1,7 +1,5 @@
 """Files with which a CI runs `metalswarm ci`, and what the repository needs besides."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex
@@ -13,8 +11,6 @@ from metalswarm.errors import SettingsError
 from metalswarm.local.manual import manual
 from metalswarm.paths import path_exists
 from metalswarm.project.checkout import CHECKOUT
-
-__all__ = ["ci_files", "repository_steps"]
 
 _SCRIPT = "tools/ci.sh"
 

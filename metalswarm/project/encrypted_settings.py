@@ -1,7 +1,5 @@
 """Encrypted values among the settings of a stack file, for commands that read the file itself."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Commits of the project's repository."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import tempfile
@@ -10,8 +8,6 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from metalswarm.errors import MetalError
-
-__all__ = ["AS_CI", "add_git_setting", "commit_files", "git", "must_git", "worktree"]
 
 AS_CI = ("-c", "user.name=CI", "-c", "user.email=ci@localhost")
 """Options for commits of a job, which has no user."""

@@ -1,7 +1,5 @@
 """Locks in a folder with the states of stacks. A killed run leaves its lock behind."""
 
-from __future__ import annotations
-
 import json
 import socket
 from collections.abc import Iterator
@@ -10,8 +8,6 @@ from pathlib import Path
 import psutil
 
 from metalswarm.project.pulumi_cli import backend_folder
-
-__all__ = ["is_held_by_killed_run", "left_locks"]
 
 
 def left_locks(state: Path, stack: str) -> Iterator[Path]:

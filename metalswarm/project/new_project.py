@@ -1,7 +1,5 @@
 """Files with which a Pulumi project has Metalswarm as a package."""
 
-from __future__ import annotations
-
 import json
 import os
 import re
@@ -19,17 +17,6 @@ from metalswarm.errors import SettingsError
 from metalswarm.paths import path_exists
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.reading.yaml_files import read_yaml
-
-__all__ = [
-    "LOAD_ENVRC",
-    "OLDEST_PULUMI",
-    "PROGRAM_SECRETS",
-    "complete_project",
-    "missing_parts",
-    "name_for",
-    "new_project",
-    "program_edits",
-]
 
 OLDEST_PULUMI = "3.259.0"
 LOAD_ENVRC = ". ./.envrc"

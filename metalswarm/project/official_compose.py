@@ -1,7 +1,5 @@
 """The official build of Docker Compose, for machines without one."""
 
-from __future__ import annotations
-
 import hashlib
 import platform
 import time
@@ -13,8 +11,6 @@ import typer
 
 from metalswarm.compose.projects.program import downloaded_compose, find_compose
 from metalswarm.errors import MetalError
-
-__all__ = ["VERSION", "install_compose", "provide_compose"]
 
 VERSION = "5.5.1"
 _URL = f"https://github.com/docker/compose/releases/download/v{VERSION}/docker-compose-{{}}"

@@ -1,7 +1,5 @@
 """The official Pulumi CLI, for machines without one."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import subprocess
@@ -11,8 +9,6 @@ from tempfile import TemporaryDirectory
 
 from metalswarm.errors import MetalError
 from metalswarm.project.new_project import OLDEST_PULUMI
-
-__all__ = ["install_pulumi"]
 
 
 def install_pulumi() -> None:

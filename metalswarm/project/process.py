@@ -1,7 +1,5 @@
 """Child processes, with the signals that end this process passed on to them."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess
@@ -12,8 +10,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext
 from pathlib import Path
 from types import FrameType
-
-__all__ = ["METALSWARM", "run"]
 
 METALSWARM = (sys.executable, "-P", "-m", "metalswarm.cli.main")
 """Command that starts this program again."""

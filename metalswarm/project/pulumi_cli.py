@@ -1,7 +1,5 @@
 """Pulumi project around the current folder, and its Pulumi CLI."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex
@@ -15,22 +13,6 @@ from metalswarm.paths import path_exists
 from metalswarm.project.checkout import CHECKOUT, GET_PULUMI
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.reading.yaml_files import read_yaml
-
-__all__ = [
-    "PASSPHRASE_FILE",
-    "ask_pulumi",
-    "backend_folder",
-    "check_stack_file",
-    "find_project",
-    "is_json",
-    "project_folder",
-    "project_name",
-    "pulumi_path",
-    "selected_stack",
-    "set_passphrase",
-    "store_secret",
-    "typed_in",
-]
 
 _PULUMI_SECONDS = 60
 TO_PROJECT = (

@@ -1,7 +1,5 @@
 """Lists of other programs, for `metalswarm init --from`."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -30,18 +28,6 @@ from metalswarm.settings.spec import HostFacts
 from metalswarm.settings.values.identifiers import serial_key, uuid_key
 from metalswarm.settings.writing.initial import Fitness
 from metalswarm.settings.writing.render import inline, one_line, scalar
-
-__all__ = [
-    "Reading",
-    "add_servers",
-    "first_inventory",
-    "has_servers",
-    "inventories_of",
-    "login_of",
-    "logins_of",
-    "refuse_lists",
-    "setup_with_logins",
-]
 
 # With more logins, one loop stores them all.
 _FEW = 3

@@ -1,7 +1,5 @@
 """Edits of a stack's settings files by commands, shown as a difference."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping
 from contextlib import suppress
@@ -32,8 +30,6 @@ from metalswarm.settings.spec import Fleet
 from metalswarm.settings.writing.edit import change_values, has_value
 from metalswarm.settings.writing.render import inline
 from metalswarm.volumes.records.known import count_data
-
-__all__ = ["StackSettings", "print_difference", "restore_files"]
 
 
 @dataclass(frozen=True)

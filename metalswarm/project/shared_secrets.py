@@ -1,7 +1,5 @@
 """Secrets that a stack has in common with other stacks of its project, as after a copy of its configuration."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress

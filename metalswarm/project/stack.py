@@ -1,7 +1,5 @@
 """Settings and secrets of a stack, read with the Pulumi CLI."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys
@@ -36,7 +34,6 @@ from metalswarm.project.pulumi_cli import (
     check_stack_file,
     project_folder,
     project_name,
-    pulumi_path,
     selected_stack,
 )
 from metalswarm.settings.load import Unencrypted, load_fleet
@@ -46,21 +43,6 @@ from metalswarm.settings.secrets.saved_secrets import has_secrets, revealed
 from metalswarm.settings.spec import ClusterSpec, Fleet
 from metalswarm.settings.validate import known_names, natural
 from metalswarm.wait import Run
-
-__all__ = [
-    "LastUpdate",
-    "Stack",
-    "ask_pulumi",
-    "check_stack_file",
-    "named_cluster",
-    "open_context",
-    "open_last_update",
-    "open_secrets",
-    "open_stack",
-    "project_folder",
-    "pulumi_path",
-    "selected_stack",
-]
 
 
 class Stack:

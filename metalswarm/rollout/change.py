@@ -1,7 +1,5 @@
 """Changes that the engine finds in a preview: of one resource of a host, and how far it interrupts the host."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
@@ -13,8 +11,6 @@ from metalswarm.cluster.hooks import HookChange
 from metalswarm.docker.spec import describe_fixes
 from metalswarm.machine.plan import DiskLoss
 from metalswarm.settings.sections.installation import InstallSpec
-
-__all__ = ["Change", "Installed", "Operation", "disruptions", "explained", "joins_again"]
 
 
 class Operation(StrEnum):

@@ -1,7 +1,5 @@
 """Health check of a changed host: it starts a container, and the services that depend on it run again."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from metalswarm.cluster.job import is_job
@@ -17,8 +15,6 @@ from metalswarm.swarm.tasks.returning import Missing, find_missing
 from metalswarm.swarm.tasks.service_state import Phase, examine_service
 from metalswarm.swarm.tasks.task_errors import TaskErrors
 from metalswarm.wait import Pending, wait_until
-
-__all__ = ["Unhealthy", "await_container", "await_restarts", "await_tasks", "may_collect_logs"]
 
 # Time for a plugin or a log server that starts together with the engine.
 _RETRY_SECONDS = 10.0

@@ -1,7 +1,5 @@
 """The health check of a changed host, and its return to service."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from contextlib import suppress
 

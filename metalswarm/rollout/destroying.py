@@ -1,7 +1,5 @@
 """Summary of `pulumi destroy`: what is deleted, what cannot be undone first."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
@@ -27,8 +25,6 @@ from metalswarm.rollout.unfinished import Built
 from metalswarm.settings.spec import EngineRule, Fleet, OnLeave
 from metalswarm.volumes.previews.preview import describe_leftovers
 from metalswarm.volumes.records.known import Known
-
-__all__ = ["Destruction", "forbidden_destroy", "refuse_unannounced"]
 
 # A reinstall restarts the host, and applies pending BIOS settings.
 _WITH_INSTALL = (Verb.POWER_ON, Verb.POWER_OFF, Verb.CHANGE_BIOS)

@@ -1,7 +1,5 @@
 """Lines of a preview about disks that are erased and systems that stay."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import NamedTuple, Protocol
 
@@ -13,18 +11,6 @@ from metalswarm.machine.spec import MachineSpec
 from metalswarm.rollout.change import Change, Installed, Operation
 from metalswarm.settings.sections.installation import BootMethod, InstallSpec
 from metalswarm.settings.spec import Fleet, HostSpec
-
-__all__ = [
-    "Erased",
-    "describe_disks",
-    "describe_kept_systems",
-    "erased_hosts",
-    "known_loss",
-    "reinstalled_hosts",
-    "unfinished_hosts",
-    "untouched_leavers",
-]
-
 
 # An installation restarts the host through its BMC.
 _POWER = (Verb.POWER_ON, Verb.POWER_OFF)

@@ -1,7 +1,5 @@
 """The drain of a host before a change, and its return if the change does not begin."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from metalswarm.actions import Action, Verb

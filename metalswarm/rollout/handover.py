@@ -5,8 +5,6 @@ their requests again, under their identity. A node then receives the tasks of an
 without its volume. Seen with Docker 26.1. Source: swarmkit, ca/forward.go (WithMetadataForwardTLSInfo).
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -22,8 +20,6 @@ from metalswarm.rollout.health import NodeHealth
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.state import View
 from metalswarm.wait import Pending, wait_until
-
-__all__ = ["Elections", "hand_over", "keeping_others_in_service", "must_hand_over"]
 
 _TIMER = "metalswarm-engine-start"
 # The host starts its engine by itself after this time, in case that the update is killed.

@@ -1,7 +1,5 @@
 """Health of one host in its swarm and in Consul, before and after a disruption."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
@@ -30,9 +28,6 @@ from metalswarm.swarm.membership.engine import leave
 from metalswarm.swarm.plan import LocalState, Role
 from metalswarm.swarm.state import Local, View, observe_local
 from metalswarm.wait import Deadline, Pending, wait_until
-
-__all__ = ["NodeHealth"]
-
 
 _LOOK_SECONDS = 10.0
 

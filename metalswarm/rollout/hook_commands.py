@@ -1,7 +1,5 @@
 """The commands of hooks that an update will run, for the summary of its preview. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 

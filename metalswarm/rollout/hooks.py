@@ -1,24 +1,21 @@
 """Commands of hooks: run once in each installed system, and undone when the hook or the host goes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 
 from metalswarm.actions import Action, Verb
-from metalswarm.cluster.hooks import RECORDS
+from metalswarm.cluster.hooks import RECORDS, fingerprint
+from metalswarm.cluster.rollout_state.trials import Layer
 from metalswarm.context import Context
 from metalswarm.host.job import Job, run_job, run_local_job
 from metalswarm.machine.fencing import reach_leaver
 from metalswarm.rollout.health import NodeHealth
 from metalswarm.rollout.note import read_drain, write_drain
-from metalswarm.rollout.plan import choose_command, drained_hooks, fingerprint
-from metalswarm.rollout.rolling import Layer, rolling
+from metalswarm.rollout.plan import choose_command, drained_hooks
+from metalswarm.rollout.rolling import rolling
 from metalswarm.settings.access import Access
 from metalswarm.settings.spec import HookSpec, Moment
 from metalswarm.ssh.session import Ssh
-
-__all__ = ["due_hooks", "end_hook", "ensure_hook", "resume_hooks", "revert_hook", "run_drained", "waiting_hooks"]
 
 
 def ensure_hook(ctx: Context, access: Access, name: str, spec: HookSpec) -> None:

@@ -4,8 +4,6 @@ A deletion acts on the inputs that the state has stored for the host. These diff
 if that update did not finish, or if the host was on hold.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """A host in a rollout: its membership, and calls on the managers of its swarm."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from metalswarm.advice import restart_docker

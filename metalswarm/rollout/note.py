@@ -1,7 +1,5 @@
 """The note on a host that was drained for a change and has not passed its health check yet."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -10,8 +8,6 @@ from metalswarm.cluster.rollout_state.disrupt import DRAINED_NOTE
 from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.spec import HookSpec
 from metalswarm.ssh.session import Ssh
-
-__all__ = ["DrainNote", "read_drain", "write_drain"]
 
 
 @dataclass(frozen=True)

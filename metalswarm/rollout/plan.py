@@ -1,14 +1,10 @@
 """Decisions about the commands of hooks, and about which hosts get the same change."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from metalswarm.cluster.hooks import fingerprint
 from metalswarm.cluster.rollout_state.trials import Edit, Layer
 from metalswarm.settings.spec import Fleet, HookSpec, Moment
-
-__all__ = ["choose_command", "drained_hooks", "edits_of", "fingerprint"]
 
 
 def choose_command(spec: HookSpec, ran: str) -> str:

@@ -1,8 +1,6 @@
 """The check before a drain: the swarm and Consul must be able to spare the host."""
 
-from __future__ import annotations
-
-from metalswarm.cluster.rollout_state.slots import Neighbours
+from metalswarm.cluster.rollout_state.plan import Neighbours
 from metalswarm.cluster.rollout_state.trials import Layer
 from metalswarm.rollout.handover import Elections
 from metalswarm.rollout.node import RolledNode

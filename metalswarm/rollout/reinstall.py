@@ -4,15 +4,13 @@ The slot is taken before the old resources are deleted, and released when the la
 of many operations of the engine, and the slot outlasts each of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 from typing import Any
 
 from metalswarm.cluster.fleet_plan import is_dropped, last_resource, was_in_service
-from metalswarm.cluster.rollout_state.plan import keepers_in_turn
-from metalswarm.cluster.rollout_state.slots import Neighbours, RolloutSlots, slot_of
+from metalswarm.cluster.rollout_state.plan import Neighbours, keepers_in_turn, slot_of
+from metalswarm.cluster.rollout_state.slots import RolloutSlots
 from metalswarm.cluster.rollout_state.trials import Layer
 from metalswarm.context import Context
 from metalswarm.errors import Cancelled, MetalError

@@ -1,13 +1,11 @@
 """Lines of a preview about changes that interrupt a host: their order, and which of them share a drain."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
 from metalswarm.actions import Action, Line, Verb
 from metalswarm.cluster.preview import names_in_short
-from metalswarm.cluster.rollout_state.slots import plan_waves, slot_of
+from metalswarm.cluster.rollout_state.plan import plan_waves, slot_of
 from metalswarm.machine.plan import DiskLoss
 from metalswarm.rollout.change import Change
 from metalswarm.settings.spec import Fleet

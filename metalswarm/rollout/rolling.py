@@ -1,7 +1,5 @@
 """The rolling change of a host: prepare, check the quorum, drain, apply, reboot if needed, verify, return."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
@@ -9,7 +7,7 @@ from functools import partial
 
 from metalswarm.actions import Action, Verb
 from metalswarm.cluster.rollout_state.disrupt import Disrupt, Repair, at_once
-from metalswarm.cluster.rollout_state.slots import slot_of
+from metalswarm.cluster.rollout_state.plan import slot_of
 from metalswarm.cluster.rollout_state.trials import Edit, Layer
 from metalswarm.consul.renew import renew_expired
 from metalswarm.context import Context
@@ -25,8 +23,6 @@ from metalswarm.rollout.quorum import Quorum
 from metalswarm.rollout.slots import await_slot
 from metalswarm.rollout.unchecked import sync_marks
 from metalswarm.settings.access import Access
-
-__all__ = ["Layer", "roll", "rolling"]
 
 
 @contextmanager

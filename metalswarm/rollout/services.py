@@ -1,7 +1,5 @@
 """Lines of a preview about the Docker stacks of all clusters."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import replace
 
@@ -11,8 +9,6 @@ from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.compose.syntax.names import PORTAINER_AGENTS
 from metalswarm.rollout.unfinished import Built
-
-__all__ = ["describe_additions", "describe_clusters", "describe_losses", "with_registered"]
 
 
 def with_registered(

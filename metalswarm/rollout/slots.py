@@ -1,12 +1,10 @@
 """The wait for a rollout slot: until the cluster can spare a host, and earlier hosts have passed their check."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 
-from metalswarm.cluster.rollout_state.plan import Quota
-from metalswarm.cluster.rollout_state.slots import Neighbours, Slot, WaveStopped
+from metalswarm.cluster.rollout_state.plan import Neighbours, Quota, Slot
+from metalswarm.cluster.rollout_state.slots import WaveStopped
 from metalswarm.cluster.rollout_state.trials import Layer
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
@@ -21,8 +19,6 @@ from metalswarm.swarm.redundancy.observe import read_redundancy
 from metalswarm.swarm.state import Node, View
 from metalswarm.swarm.supervision.steady import read_replicas
 from metalswarm.wait import LOOK_SECONDS, Pending, wait_until
-
-__all__ = ["await_slot", "away_hosts", "read_neighbours"]
 
 # Time in which a host with a broken replica asks for its slot, if this update changes it.
 _REPAIR_SECONDS = 30.0

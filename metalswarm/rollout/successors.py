@@ -1,7 +1,5 @@
 """The wait of a Consul server or ring member for new ones, without which it cannot leave."""
 
-from __future__ import annotations
-
 from metalswarm.cluster.quorum import Rule, waives
 from metalswarm.cluster.rollout_state.slots import FailedHosts
 from metalswarm.consul.api import ConsulApi

@@ -1,7 +1,5 @@
 """Summary of a preview: everything that an update will do to a host, what cannot be undone first."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 from typing import Any
@@ -34,8 +32,6 @@ from metalswarm.settings.spec import EngineRule, Fleet, HostSpec
 from metalswarm.volumes.previews.announce import describe_limits, describe_new_volumes
 from metalswarm.volumes.previews.preview import VolumesUpdate
 from metalswarm.volumes.records.known import Known
-
-__all__ = ["IMPLIED", "summarise_fleet"]
 
 # Of updates that change no host by themselves.
 _EFFECTS = {

@@ -3,8 +3,6 @@
 Hooks with `drain` and the changes of Docker Engine belong to later resources. If they are due, they use the same drain.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace

@@ -5,8 +5,6 @@ unreachable or erased. The stack's first cluster also keeps the labels of hosts 
 answers, only the data directory has the marks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from metalswarm.cluster.rollout_state.trials import Layer, Mark

@@ -3,8 +3,6 @@
 The stored settings are those of the last update that began. Only the resources show how far it got.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
@@ -18,8 +16,6 @@ from metalswarm.rollout.change import Change
 from metalswarm.rollout.disks import untouched_leavers
 from metalswarm.settings.codec import decode
 from metalswarm.settings.spec import Fleet, HookSpec
-
-__all__ = ["Built", "Resource", "describe_due", "describe_redeployments", "describe_repairs"]
 
 
 @dataclass(frozen=True)

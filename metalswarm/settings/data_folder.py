@@ -1,13 +1,9 @@
 """The folder that outlasts a run: backups, host records, and the journal by which a killed update is finished."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
-
-__all__ = ["USUAL_FOLDER", "DataFolder"]
 
 USUAL_FOLDER = ".metalswarm"
 

@@ -1,7 +1,5 @@
 """Reading of a stack's settings. All problems are reported in one error."""
 
-from __future__ import annotations
-
 import dataclasses
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
@@ -17,14 +15,9 @@ from metalswarm.settings.checking.link_warnings import network_warnings
 from metalswarm.settings.checking.links import resolve_network
 from metalswarm.settings.models.backup_model import resolve_backup
 from metalswarm.settings.models.features import feature_modules, feature_values, with_derived
+from metalswarm.settings.models.hardware_model import resolve_ready
 from metalswarm.settings.models.hooks import resolve_hooks
-from metalswarm.settings.models.stack_model import (
-    ClusterModel,
-    HostIntent,
-    ManagerModel,
-    PoolModel,
-    resolve_ready,
-)
+from metalswarm.settings.models.stack_model import ClusterModel, HostIntent, ManagerModel, PoolModel
 from metalswarm.settings.models.tuning import PROFILES
 from metalswarm.settings.problems import PROGRAM, Problems
 from metalswarm.settings.reading.inventory import Inventory, read_inventory
@@ -32,36 +25,23 @@ from metalswarm.settings.reading.parse import Intent, check_text, read_intent, w
 from metalswarm.settings.reading.unapplied import without_unapplied
 from metalswarm.settings.reading.yaml_files import StackLoader, read_yaml
 from metalswarm.settings.secrets.seeds import with_seed
+from metalswarm.settings.sections.artifact import Artifact
 from metalswarm.settings.sections.consul_release import BUILT_IN
+from metalswarm.settings.sections.limits import Limits
 from metalswarm.settings.sections.private_network import PrivateNetwork
 from metalswarm.settings.sections.renamed import Renamed
 from metalswarm.settings.spec import (
-    Artifact,
     ClusterSpec,
     ConsulSpec,
     ContainerManagerSpec,
     Fleet,
     HostFacts,
     HostSpec,
-    Limits,
     ManagerDriver,
     PortainerSpec,
     PowerState,
     Purpose,
 )
-
-__all__ = [
-    "FLEET_KEY",
-    "Decrypt",
-    "Unencrypted",
-    "fleet_of",
-    "load_fleet",
-    "load_stack",
-    "load_stack_file",
-    "refuse_ignored_keys",
-    "resolve",
-]
-
 
 # Source: Portainer's releases: the latest one with long-term support, in December 2026.
 PORTAINER_VERSION = "2.45.3"

@@ -1,7 +1,5 @@
 """A list of all problems in the settings. Each line has path, value, problem and allowed values."""
 
-from __future__ import annotations
-
 import difflib
 import json
 import re
@@ -18,9 +16,6 @@ from metalswarm.settings.models.inventory_model import InventoryModel
 from metalswarm.settings.models.stack_model import FleetModel
 from metalswarm.settings.values.keys import Path, contradictions, destinations, keys_at, nested
 from metalswarm.settings.values.rules import Rewritten
-
-__all__ = ["PROGRAM", "REMOVE", "Path", "Problems", "spell"]
-
 
 _SHOWN = 60
 # Of a kind. A wrong column of a list makes as many problems as it has servers.

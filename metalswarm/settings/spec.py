@@ -1,7 +1,5 @@
 """The resolved settings: the complete wanted state as frozen, checked values."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
@@ -12,50 +10,16 @@ from metalswarm.settings.access import Access, BmcAddress
 from metalswarm.settings.codec import LOCAL
 from metalswarm.settings.data_folder import USUAL_FOLDER, DataFolder
 from metalswarm.settings.sections.artifact import Artifact
-from metalswarm.settings.sections.docker import DATA_ROOT, DockerSpec, DockerStackSpec
+from metalswarm.settings.sections.docker import DockerSpec, DockerStackSpec
 from metalswarm.settings.sections.fencing import Fence
 from metalswarm.settings.sections.https import HttpsSpec
 from metalswarm.settings.sections.installation import BootMethod, BootSpec, InstallSpec, System
 from metalswarm.settings.sections.layout import NetworkSpec
-from metalswarm.settings.sections.limits import Deadlines, DestroyRule, Limits
+from metalswarm.settings.sections.limits import Deadlines, Limits
 from metalswarm.settings.sections.private_network import PrivateNetwork
 from metalswarm.settings.sections.renamed import Renamed
 from metalswarm.settings.sections.requirements import Expectations
 from metalswarm.settings.sections.swarm import BackupSpec, Identity, SwarmSpec
-
-__all__ = [
-    "DATA_ROOT",
-    "HOST_LABEL",
-    "Artifact",
-    "Availability",
-    "BackupSpec",
-    "ClusterSpec",
-    "ConsulSpec",
-    "ContainerManagerSpec",
-    "Deadlines",
-    "DestroyRule",
-    "DockerSpec",
-    "DockerStackSpec",
-    "EngineRule",
-    "FirmwareMode",
-    "Fleet",
-    "HookSpec",
-    "HostFacts",
-    "HostSpec",
-    "Identity",
-    "LastingBoot",
-    "Limits",
-    "ManagerDriver",
-    "Moment",
-    "OnLeave",
-    "OnStuck",
-    "PortainerSpec",
-    "PowerRestore",
-    "PowerState",
-    "Purpose",
-    "ReadyFloors",
-    "SwarmSpec",
-]
 
 
 class Purpose(StrEnum):

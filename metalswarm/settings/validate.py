@@ -1,7 +1,5 @@
 """Checks of settings files without the Pulumi engine, and checks between stacks."""
 
-from __future__ import annotations
-
 import json
 import os
 import re
@@ -26,20 +24,6 @@ from metalswarm.settings.reading.yaml_files import SettingsLoader, StackLoader, 
 from metalswarm.settings.secrets.credentials import Credentials, correction, secret_names
 from metalswarm.settings.spec import Fleet, HostFacts, HostSpec
 from metalswarm.settings.values.identifiers import serial_key, uuid_key
-
-__all__ = [
-    "KINDS",
-    "Checked",
-    "FileKind",
-    "claimed_twice",
-    "json_schema",
-    "kind_of",
-    "known_names",
-    "named_hosts",
-    "natural",
-    "schema_text",
-    "validate_files",
-]
 
 
 def claimed_twice(stacks: Mapping[str, Fleet]) -> tuple[str, ...]:

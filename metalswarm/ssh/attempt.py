@@ -1,7 +1,5 @@
 """Failed attempts to connect, and whether another one makes sense."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

@@ -1,13 +1,9 @@
 """Causes and cures of a login that sshd accepts, but that runs no command. No I/O."""
 
-from __future__ import annotations
-
 import re
 
 from metalswarm.errors import HostError, HostFault
 from metalswarm.settings.access import Access, with_port
-
-__all__ = ["DisabledUser", "explain_blocked_login"]
 
 # The forced command of cloud-init's `disable_root`. It names NONE if the image has no default user.
 _OTHER_USER = re.compile(r'Please login as the user "(?!NONE")([a-z_][\w.-]*)"')

@@ -1,7 +1,5 @@
 """SSH connection to one host, shared by threads and reopened when lost. Runs in the loop thread."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import socket
@@ -20,35 +18,13 @@ from metalswarm.ssh.forwarding import ForwardingForbidden, is_forbidden
 from metalswarm.ssh.host_key import (
     HostKeyCheck,
     algorithms_for,
-    fingerprint,
     mismatch,
-    parse,
     same_key,
-    text_of,
 )
 from metalswarm.ssh.keys import client_keys
 from metalswarm.ssh.known_hosts import Listed
 from metalswarm.ssh.login_shell import Shell, Shells
 from metalswarm.ssh.trace import LOGIN, note_round_trips
-
-__all__ = [
-    "JUMP",
-    "TUNNEL_SESSIONS",
-    "Attempt",
-    "Connection",
-    "Endpoint",
-    "HostKeyCheck",
-    "Verdict",
-    "algorithms_for",
-    "connected_socket",
-    "describe",
-    "fingerprint",
-    "judge",
-    "mismatch",
-    "parse",
-    "same_key",
-    "text_of",
-]
 
 
 async def connected_socket(address: str, port: int, *, seconds: float) -> socket.socket:

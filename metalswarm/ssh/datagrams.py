@@ -1,7 +1,5 @@
 """UDP through a jump host: one relay process there, and a loopback port here for each flow."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools
@@ -13,8 +11,6 @@ import asyncssh
 from metalswarm.ssh.connection import Connection
 from metalswarm.ssh.login_shell import NotStarted
 from metalswarm.ssh.process import command_line
-
-__all__ = ["Datagrams", "Flow", "RelayEnded"]
 
 _PROGRAM = Path(__file__).with_name("udp_relay.py")
 _LARGEST = 2048

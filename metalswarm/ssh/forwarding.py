@@ -1,15 +1,11 @@
 """Refusal of forwarded connections by the SSH server."""
 
-from __future__ import annotations
-
 from typing import TypeGuard
 
 import asyncssh
 
 from metalswarm.advice import on_host
 from metalswarm.errors import HostError, HostFault
-
-__all__ = ["ForwardingForbidden", "is_forbidden"]
 
 
 class ForwardingForbidden(HostError):

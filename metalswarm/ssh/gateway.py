@@ -1,7 +1,5 @@
 """A jump host as the way into another network, for TCP and UDP. It needs no root, and nothing is stored there."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import socket
@@ -11,15 +9,13 @@ from typing import Any
 import asyncssh
 
 from metalswarm.errors import HostError
-from metalswarm.ssh.connection import Attempt, Connection, Verdict
+from metalswarm.ssh.attempt import Attempt, Verdict
+from metalswarm.ssh.connection import Connection
 from metalswarm.ssh.datagrams import Datagrams, Flow, RelayEnded
 from metalswarm.ssh.forwarding import ForwardingForbidden, is_forbidden
 from metalswarm.ssh.loop import LoopThread
 from metalswarm.ssh.process import both_ways
 from metalswarm.wait import Deadline, Pending, wait_until
-
-__all__ = ["Gateway", "GatewayFailed"]
-
 
 _CLOSE_SECONDS = 2.0
 _DISCARD = 9

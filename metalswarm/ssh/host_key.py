@@ -1,15 +1,10 @@
 """Public keys of SSH servers: formats, comparison with the pinned key, and the error for another one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import asyncssh
 
 from metalswarm.errors import HostError, HostFault
-
-__all__ = ["HostKeyCheck", "algorithms_for", "fingerprint", "mismatch", "parse", "same_key", "text_of"]
-
 
 # In order of preference: short and fast keys first, which every current sshd has.
 _ALGORITHMS = (

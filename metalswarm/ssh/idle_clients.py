@@ -1,7 +1,5 @@
 """API clients that stay connected for a moment after their use, so that the next request takes one round trip."""
 
-from __future__ import annotations
-
 import bisect
 import threading
 import time
@@ -12,8 +10,6 @@ from dataclasses import dataclass
 from typing import Protocol, cast
 
 from metalswarm.ssh.connection import TUNNEL_SESSIONS
-
-__all__ = ["IdleClients", "Reusable"]
 
 # Seconds after a client's last answer. Later, a new client shows whether the SSH connection is lost, while that can
 # still be replaced before a request.

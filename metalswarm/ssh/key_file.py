@@ -1,14 +1,10 @@
 """The file from which a host's sshd reads the authorized keys of a user, and the lock for changing it."""
 
-from __future__ import annotations
-
 from metalswarm.advice import on_host
 from metalswarm.errors import HostError, HostFault
 from metalswarm.script_files import read_script
 from metalswarm.ssh.server_end import peer_port
 from metalswarm.ssh.session import Ssh
-
-__all__ = ["KEY_FILES", "LOCK", "NoKeyFile", "find_key_file"]
 
 LOCK = read_script(__package__, "lock_keys.sh")
 KEY_FILES = read_script(__package__, "key_files.sh")

@@ -1,7 +1,5 @@
 """Keys with which a profile logs in: its own private key, or those of the user's agent that the profile lists."""
 
-from __future__ import annotations
-
 import contextlib
 import copy
 from collections.abc import AsyncIterator, Sequence
@@ -13,8 +11,6 @@ from asyncssh.public_key import SSHOpenSSHCertificate, decode_ssh_certificate
 from metalswarm.errors import SettingsError
 from metalswarm.settings.secrets.credentials import correction
 from metalswarm.settings.secrets.ssh_login import AUTHORITY, SshLogin
-
-__all__ = ["authorized_keys", "certificates", "client_keys", "private_key", "signing_keys"]
 
 _CERTIFICATE = "-cert-v01@openssh.com"
 

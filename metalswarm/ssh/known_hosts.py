@@ -1,7 +1,5 @@
 """The host keys that OpenSSH knows on this workstation. They decide a first contact."""
 
-from __future__ import annotations
-
 import shlex
 from contextlib import suppress
 from dataclasses import dataclass
@@ -12,8 +10,6 @@ import asyncssh
 
 from metalswarm.errors import HostError, HostFault
 from metalswarm.ssh.host_key import fingerprint, text_of
-
-__all__ = ["Contradiction", "KnownHosts", "Listed"]
 
 _OF_THE_SYSTEM = Path("/etc/ssh/ssh_known_hosts")
 

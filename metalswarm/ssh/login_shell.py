@@ -1,7 +1,5 @@
 """SSH sessions in which a shell waits for one command. Some are opened in advance. Runs in the loop thread."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import shlex
@@ -11,9 +9,6 @@ from collections import deque
 import asyncssh
 
 from metalswarm.ssh.trace import note_round_trips
-
-__all__ = ["NotStarted", "Shell", "Shells"]
-
 
 # Prints the mark $0 on both streams, then reads one line and runs it. A line that arrives in part does not run.
 _AWAIT = 'echo "$0" >&2 && echo "$0" && IFS= read -r metalswarm_line && eval "eval $metalswarm_line"'

@@ -1,7 +1,5 @@
 """Background thread for asyncio, called from blocking threads."""
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import contextlib
@@ -10,9 +8,6 @@ from collections.abc import Coroutine
 from typing import Any
 
 from metalswarm.errors import Cancelled
-
-__all__ = ["LoopThread"]
-
 
 # Seconds until a blocked thread notices a cancelled run.
 _CANCEL_LATENCY = 0.2

@@ -1,7 +1,5 @@
 """OpenSSH's client with the login of a stack, for terminals and for commands whose output appears while they run."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import re
@@ -19,9 +17,6 @@ from metalswarm.settings.access import Access, Jump
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.secrets.ssh_login import SshLogin
 from metalswarm.ssh.keys import client_keys, private_key
-
-__all__ = ["openssh"]
-
 
 # Standard input ends with this process, however it ends. Then the agent ends too.
 _AGENT = 'ssh-agent -s -D & read -r _; kill "$!"'

@@ -1,7 +1,5 @@
 """SSH connections of a run: one for each host and each jump host, shared by threads."""
 
-from __future__ import annotations
-
 import threading
 import weakref
 from collections.abc import Callable, Collection
@@ -11,18 +9,16 @@ from metalswarm.advice import by_bmc
 from metalswarm.errors import HostError, HostFault, MetalError
 from metalswarm.settings.access import Access, Jump, with_port
 from metalswarm.settings.secrets.credentials import Credentials, correction
-from metalswarm.ssh.attempt import NO_ANSWER
-from metalswarm.ssh.connection import JUMP, Attempt, Connection, Endpoint, Verdict, parse, same_key
+from metalswarm.ssh.attempt import NO_ANSWER, Attempt, Verdict
+from metalswarm.ssh.connection import JUMP, Connection, Endpoint
 from metalswarm.ssh.gateway import Gateway
+from metalswarm.ssh.host_key import parse, same_key
 from metalswarm.ssh.idle_clients import IdleClients
 from metalswarm.ssh.known_hosts import KnownHosts, Listed
 from metalswarm.ssh.loop import LoopThread
 from metalswarm.ssh.refusals import Grace, Refusals
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Deadline, Pending, wait_until
-
-__all__ = ["ProbablyRunning", "SshPool", "Suspicion"]
-
 
 _RETRY_SECONDS = 1.0
 _CLOSE_SECONDS = 5.0

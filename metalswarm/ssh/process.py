@@ -1,7 +1,5 @@
 """Remote processes and tunnels over SSH, with limits for time and output."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging
@@ -15,24 +13,10 @@ from pathlib import Path
 import asyncssh
 
 from metalswarm.settings.access import with_port
-from metalswarm.ssh.connection import Attempt, Connection, describe
+from metalswarm.ssh.attempt import Attempt, describe
+from metalswarm.ssh.connection import Connection
 from metalswarm.ssh.login_shell import NotStarted, Shell
 from metalswarm.ssh.trace import note_round_trips
-
-__all__ = [
-    "Completed",
-    "Overflow",
-    "Tunnel",
-    "Vanished",
-    "both_ways",
-    "command_line",
-    "end",
-    "execute",
-    "to_command",
-    "to_port",
-    "to_socket",
-]
-
 
 # More than any output that Metalswarm reads, but for backups. The limit protects the memory.
 OUTPUT_LIMIT = 32 * 1024 * 1024

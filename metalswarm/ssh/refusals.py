@@ -1,7 +1,5 @@
 """Refused logins, which must stay few: by default, fail2ban bans a client for five in ten minutes."""
 
-from __future__ import annotations
-
 from metalswarm.ssh.attempt import Attempt
 
 _MOST, _REMEMBERED_SECONDS = 3, 600.0

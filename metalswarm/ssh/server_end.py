@@ -1,10 +1,6 @@
 """The SSH connection as sshd sees it. Behind NAT, its address and port differ from those in the inventory."""
 
-from __future__ import annotations
-
 from metalswarm.ssh.session import Ssh
-
-__all__ = ["CONNECTION", "client_address", "peer_port", "server_end"]
 
 # `sudo` removes the variable, so it is read from the nearest parent process that has it.
 CONNECTION = """\

@@ -1,7 +1,5 @@
 """SSH session for threads: run commands and scripts, read and write files, open tunnels."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 import secrets
@@ -21,17 +19,15 @@ from metalswarm.logs.debug_log import logged
 from metalswarm.script_files import read_script
 from metalswarm.settings.access import Access
 from metalswarm.ssh import process as tunnel
+from metalswarm.ssh.attempt import Attempt
 from metalswarm.ssh.blocked_login import explain_blocked_login
-from metalswarm.ssh.connection import Attempt, Connection
+from metalswarm.ssh.connection import Connection
 from metalswarm.ssh.idle_clients import IdleClients, Reusable
 from metalswarm.ssh.login_shell import NotStarted
 from metalswarm.ssh.loop import LoopThread
 from metalswarm.ssh.process import OUTPUT_LIMIT, Completed, Overflow, Vanished, command_line, end, execute
 from metalswarm.ssh.trace import note_round_trips
 from metalswarm.wait import Run
-
-__all__ = ["ABSENT", "LOADER", "READ", "REMOVE", "WRITE", "File", "Ssh"]
-
 
 ABSENT = 44
 

@@ -3,8 +3,6 @@
 The private key stays in the target's memory. On the source, the key can only run one script, which is in memory too.
 """
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import replace
 from functools import cached_property
@@ -17,8 +15,6 @@ from metalswarm.ssh.key_file import find_key_file
 from metalswarm.ssh.process import Completed
 from metalswarm.ssh.server_end import peer_port, server_end
 from metalswarm.ssh.session import Ssh
-
-__all__ = ["REMOVE_KEY", "TemporaryKey"]
 
 # Separates the script's output from that of start-up files like `~/.bashrc`, on both streams.
 _STARTED = "metalswarm: script started"

@@ -1,10 +1,6 @@
 """Debug log of the round trips to each host, which `make bench-ansible` counts."""
 
-from __future__ import annotations
-
 import logging
-
-__all__ = ["LOGIN", "note_round_trips"]
 
 LOGIN = 6
 """Round trips of a login: TCP, versions, key exchange, service, and two for the key."""

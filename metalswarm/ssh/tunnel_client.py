@@ -1,7 +1,5 @@
 """HTTP client for a service at the end of an SSH tunnel."""
 
-from __future__ import annotations
-
 import ssl
 import time
 from pathlib import Path
@@ -11,8 +9,6 @@ import httpx
 
 from metalswarm.logs.logged_http import LoggedClient
 from metalswarm.ssh.session import Ssh
-
-__all__ = ["TunnelClient"]
 
 _CLOSED = (httpx.RemoteProtocolError, httpx.ReadError, httpx.WriteError)
 

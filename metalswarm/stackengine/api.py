@@ -1,7 +1,5 @@
 """StackEngine driver: binary, key, system user, systemd unit, and the controller's HTTP API."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Iterator
@@ -23,26 +21,6 @@ from metalswarm.ssh.session import File, Ssh
 from metalswarm.stackengine.driver import Driver, ManagerApi, NodeSettings, RingNode, Running
 from metalswarm.stackengine.spec import WEB_PAGE, WEB_PORT
 from metalswarm.wait import Deadline
-
-__all__ = [
-    "BINARY",
-    "CONFIG",
-    "DATA",
-    "EDITION",
-    "LOADED_EDITION",
-    "LOG_FOLDER",
-    "UNIT",
-    "USER",
-    "Arguments",
-    "StackEngine",
-    "driver_for",
-    "edition_of",
-    "parse_arguments",
-    "parse_key",
-    "render_config",
-    "render_unit",
-]
-
 
 BINARY = "/usr/local/stackengine/stackengine"
 CONFIG = "/etc/sysconfig/stackengine"

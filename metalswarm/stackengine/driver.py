@@ -1,7 +1,5 @@
 """Interface of container manager drivers (`manager.driver`), and the rules for joining and leaving a ring."""
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Collection, Mapping
 from contextlib import AbstractContextManager
@@ -9,23 +7,9 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 from metalswarm.cluster.verdict import Refuse, Wait
-from metalswarm.settings.spec import Artifact
+from metalswarm.settings.sections.artifact import Artifact
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Deadline
-
-__all__ = [
-    "Driver",
-    "ManagerApi",
-    "NodeSettings",
-    "RingNode",
-    "RingState",
-    "Running",
-    "Start",
-    "decide_seed",
-    "is_outlived",
-    "missing_registrations",
-    "removal_waits_for",
-]
 
 
 @dataclass(frozen=True)

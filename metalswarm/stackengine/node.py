@@ -1,7 +1,5 @@
 """Registration of a host with its cluster's container manager, and its removal."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from metalswarm.advice import on_host
@@ -35,8 +33,6 @@ from metalswarm.stackengine.ring import (
 )
 from metalswarm.stackengine.spec import ManagerNodeResult, ManagerNodeSpec
 from metalswarm.wait import Deadline, Pending, wait_until
-
-__all__ = ["ensure_manager_node", "remove_manager_node", "step_down"]
 
 
 def remove_manager_node(ctx: Context, spec: ManagerNodeSpec, *, destroying_cluster: bool) -> None:

@@ -1,7 +1,5 @@
 """Status, record and key changes of a container manager's ring."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -20,23 +18,6 @@ from metalswarm.stackengine.api import driver_for
 from metalswarm.stackengine.driver import Driver, ManagerApi, RingNode
 from metalswarm.stackengine.spec import ManagerNodeSpec
 from metalswarm.wait import LOOK_SECONDS, Deadline, Pending, wait_until
-
-__all__ = [
-    "START_RING",
-    "ManagerNodeStatus",
-    "RingRecord",
-    "RingResult",
-    "dialable",
-    "needs_rekey",
-    "node_api",
-    "observe_manager_node",
-    "observe_ring",
-    "open_ring_record",
-    "read_nodes",
-    "rekey",
-    "wait_formed",
-    "wanted_admins",
-]
 
 START_RING = "run `pulumi up --refresh`, which starts the container managers that have stopped"
 """Next step after a wait for members of a ring."""

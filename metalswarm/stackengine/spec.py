@@ -1,15 +1,11 @@
 """Spec and result of a container manager's node."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from metalswarm.settings.access import Access
 from metalswarm.settings.codec import LOCAL
-from metalswarm.settings.spec import Artifact, Fleet, ManagerDriver
-
-__all__ = ["WEB_PAGE", "WEB_PORT", "ManagerNodeResult", "ManagerNodeSpec"]
-
+from metalswarm.settings.sections.artifact import Artifact
+from metalswarm.settings.spec import Fleet, ManagerDriver
 
 WEB_PORT = 8000
 """Port of the web page for users. The API answers other hosts on port 8443 only, with TLS."""

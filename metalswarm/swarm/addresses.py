@@ -1,7 +1,5 @@
 """Addresses of a swarm node. Its engine keeps them from the join until it leaves, whatever happens to the host."""
 
-from __future__ import annotations
-
 import ipaddress
 import json
 from collections.abc import Mapping
@@ -14,9 +12,6 @@ from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.plan import LocalState
 from metalswarm.swarm.spec import NodeSpec
 from metalswarm.wait import LOOK_SECONDS
-
-__all__ = ["NodeAddresses", "advertise_address", "find_move", "observe_move", "read_move"]
-
 
 # Prints the host's addresses with their interfaces, an empty line, and the state that the engine stored when it joined.
 _LOOK = """

@@ -1,7 +1,5 @@
 """Contents of a swarm: services, secrets and configs, by name."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime
 from typing import Any
@@ -14,8 +12,6 @@ from metalswarm.docker.api import DockerApi
 from metalswarm.errors import Cancelled, MetalError
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
-
-__all__ = ["is_empty", "observe_contents"]
 
 
 def observe_contents(ctx: Context) -> dict[str, SwarmContents]:

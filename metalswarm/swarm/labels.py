@@ -1,7 +1,5 @@
 """Changes of the swarm's own labels. Docker replaces them as a whole, and refuses a write after any other one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from metalswarm.docker.api import DockerApi, EngineRefused

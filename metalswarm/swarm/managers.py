@@ -1,7 +1,5 @@
 """Search for a reachable manager of a swarm that has a leader."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import replace

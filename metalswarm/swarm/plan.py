@@ -1,35 +1,11 @@
 """Rules for joining and leaving a swarm. Each decision uses only the current state."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 
 from metalswarm.advice import on_host, restart_docker
 from metalswarm.cluster.quorum import may_remove
 from metalswarm.cluster.verdict import Keep, Refuse, Wait
-
-__all__ = [
-    "ERROR_LASTS",
-    "Adopt",
-    "BirthRecord",
-    "Demote",
-    "Initialise",
-    "Join",
-    "JoinMove",
-    "JoinState",
-    "LeaveAct",
-    "LeaveState",
-    "LeaveStep",
-    "LeaveThenJoin",
-    "ListedNode",
-    "LocalState",
-    "Promote",
-    "Role",
-    "decide_join",
-    "plan_leave",
-]
-
 
 # An engine that is in error for longer than this does not recover. Before that it restarts its swarm node itself, first
 # after 0.2 s, then with doubled delays (moby, daemon/cluster/noderunner.go).

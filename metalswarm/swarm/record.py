@@ -1,7 +1,5 @@
 """Record of a cluster's swarm in Consul. It decides which host initializes the swarm."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Callable, Collection, Iterator
@@ -15,10 +13,8 @@ from metalswarm.consul.state import node_checks, publish_service
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError
 from metalswarm.settings.access import Access
-from metalswarm.settings.spec import Identity
+from metalswarm.settings.sections.swarm import Identity
 from metalswarm.swarm.plan import BirthRecord
-
-__all__ = ["ConsulRecord", "ReachedRecord", "open_record", "record_key"]
 
 
 def record_key(cluster: str) -> str:

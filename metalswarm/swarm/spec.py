@@ -1,7 +1,5 @@
 """Spec, result and status of a swarm node, and its labels."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
@@ -10,25 +8,9 @@ from typing import Protocol
 from metalswarm.errors import PlanRefused
 from metalswarm.settings.access import Access
 from metalswarm.settings.codec import LOCAL
-from metalswarm.settings.spec import HOST_LABEL, EngineRule, Fleet, Identity, OnStuck, SwarmSpec
+from metalswarm.settings.sections.swarm import Identity, SwarmSpec
+from metalswarm.settings.spec import HOST_LABEL, EngineRule, Fleet, OnStuck
 from metalswarm.swarm.plan import BirthRecord, Role
-
-__all__ = [
-    "DRAINED_LABEL",
-    "HOST_LABEL",
-    "MEMBER",
-    "NAMESPACE",
-    "OWNER_LABEL",
-    "SILENT",
-    "WITNESS_FILE",
-    "NodeResult",
-    "NodeSpec",
-    "NodeStatus",
-    "SwarmRecord",
-    "may_displace_tasks",
-    "merged_labels",
-    "wanted_labels",
-]
 
 NAMESPACE = "com.docker.stack.namespace"
 """Label of every object of a Docker stack, with the stack's name."""

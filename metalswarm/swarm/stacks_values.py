@@ -1,7 +1,5 @@
 """Secrets and logins that the Docker stacks of a cluster need."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from metalswarm.compose.consul import AUTHORITIES, TOKEN, TRUSTED_KEY, value_key
@@ -9,8 +7,6 @@ from metalswarm.compose.digest import digest_with
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.secrets.seeds import rotation_number, split_number
 from metalswarm.settings.spec import ClusterSpec
-
-__all__ = ["digest_logins", "read_values"]
 
 
 def read_values(cluster: ClusterSpec, credentials: Credentials) -> dict[str, str]:

@@ -1,7 +1,5 @@
 """Swarm state of one engine, and the node list of the managers."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
@@ -11,13 +9,11 @@ from cryptography.x509.oid import NameOID
 
 from metalswarm.docker.api import DockerApi
 from metalswarm.docker.config import swarm_state
-from metalswarm.settings.spec import SwarmSpec
+from metalswarm.settings.sections.swarm import SwarmSpec
+from metalswarm.settings.spec import HOST_LABEL
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.plan import LocalState, Role
-from metalswarm.swarm.spec import HOST_LABEL
 from metalswarm.wait import Run
-
-__all__ = ["Local", "Node", "OwnEngine", "SwarmState", "View", "node_of", "observe_local", "observe_view", "read_node"]
 
 
 @dataclass(frozen=True)

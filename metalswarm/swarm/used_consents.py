@@ -1,7 +1,5 @@
 """A copy of the used consents in a label of each swarm, which outlasts the loss of the stack's state."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
@@ -14,8 +12,6 @@ from metalswarm.machine.observe import is_off
 from metalswarm.swarm.labels import Changes, Labels, change_labels
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.wait import LOOK_SECONDS
-
-__all__ = ["read_used_consents", "store_used_consents"]
 
 _LABEL = "metalswarm.used-consents"
 

@@ -5,8 +5,6 @@ write, and forward otherwise. A successful move ends in the same way. The source
 target after it, so containers can never mount both.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
@@ -34,8 +32,6 @@ from metalswarm.volumes.stock.census_spec import DATA, Census, Copy, Kind, Marke
 from metalswarm.volumes.stock.copies import Volume, off_limits
 from metalswarm.volumes.stock.transfer import Paths, Transfer, end_transfer
 from metalswarm.wait import Pending, wait_until
-
-__all__ = ["await_running", "clean_up", "find_obstacle", "finish_moves", "longest_grace", "move", "stop_services"]
 
 # The data may grow during the move.
 _MARGIN = 1.1

@@ -1,15 +1,11 @@
 """Bindings of volumes, and the hosts that may have them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from metalswarm.compose.services.volumes import Consumer
 from metalswarm.compose.syntax.constraints import read_constraint
 from metalswarm.swarm.tasks.placement import NodeCandidate
-
-__all__ = ["Binding", "Group", "Host"]
 
 
 @dataclass(frozen=True)

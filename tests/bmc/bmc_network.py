@@ -1,7 +1,5 @@
 """A network namespace for BMCs, which the workstation reaches only through a real sshd in it."""
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import socket
@@ -13,8 +11,6 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from tests.unit.ssh.loopback_sshd import Sshd
-
-__all__ = ["BmcNetwork"]
 
 T = TypeVar("T")
 

@@ -1,7 +1,5 @@
 """Real `ipmi_sim` BMCs on 127.0.9.0/24, and pools that log in to them."""
 
-from __future__ import annotations
-
 import itertools
 import os
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """BMCs that answer a ping and nothing else, many on one loop; and a Redfish service with a certificate of its own."""
 
-from __future__ import annotations
-
 import http.server
 import json
 import selectors
@@ -16,8 +14,6 @@ from pathlib import Path
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
-
-__all__ = ["PingRack", "RedfishService"]
 
 _PONG = bytes.fromhex("0600ff06000011be40{tag}0010000011be000000008100000000000000".replace("{tag}", "00"))
 

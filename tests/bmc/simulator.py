@@ -1,7 +1,5 @@
 """One `ipmi_sim` process per BMC, for tests that freeze, kill or flood it."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

@@ -1,7 +1,5 @@
 """The serial console, with ipmi_sim and a stand-in for the machine's serial port."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

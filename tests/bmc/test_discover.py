@@ -1,7 +1,5 @@
 """OpenIPMI's BMCs found, told apart, written down, found again elsewhere; and looked at closely."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from pathlib import Path

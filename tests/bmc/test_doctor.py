@@ -1,7 +1,5 @@
 """BMCs that are well, shut, silent, slow to keep what they are told: looked at for real, on loopback."""
 
-from __future__ import annotations
-
 import os
 import socket
 from collections.abc import Iterator
@@ -10,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from lab.bmc.responder import Behaviour, Responder
+from lab.bmc.responder import Responder
+from lab.bmc.session import Behaviour
 from lab.faults.kinds import kind_named
 from lab.redfish.http import make_certificate
 from lab.redfish.responder import Responder as RedfishResponder
@@ -21,18 +20,9 @@ from metalswarm.context import Context
 from metalswarm.errors import SettingsError
 from metalswarm.settings.access import Access, BmcAddress, BmcProtocol
 from metalswarm.settings.secrets.credentials import Credentials
-from metalswarm.settings.spec import (
-    Deadlines,
-    DockerSpec,
-    Fleet,
-    HostFacts,
-    HostSpec,
-    Limits,
-    OnLeave,
-    PowerState,
-    Purpose,
-    ReadyFloors,
-)
+from metalswarm.settings.sections.docker import DockerSpec
+from metalswarm.settings.sections.limits import Deadlines, Limits
+from metalswarm.settings.spec import Fleet, HostFacts, HostSpec, OnLeave, PowerState, Purpose, ReadyFloors
 from metalswarm.wait import Run
 from tests.bmc.faults import BlackHole
 from tests.waiting import wait_for

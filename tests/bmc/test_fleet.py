@@ -1,7 +1,5 @@
 """Many BMCs, dead ones among them, and a network that loses one datagram in five."""
 
-from __future__ import annotations
-
 import signal
 import threading
 from collections import Counter

@@ -1,7 +1,5 @@
 """Failing hardware in `status`, `report`, `doctor`, `scale` and `heal`, on servers that are off."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

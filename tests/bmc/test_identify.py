@@ -1,7 +1,5 @@
 """Logins to what was found, over real TLS and RMCP+: which certificate gets the password, and how often."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
 from pathlib import Path

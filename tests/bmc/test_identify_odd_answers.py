@@ -1,8 +1,6 @@
 """BMCs whose Redfish answers are odd, beside one that is sound: found as far as they go, in words, and nobody else's
 trouble."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """BMCs in a network that the workstation reaches only through a jump host."""
 
-from __future__ import annotations
-
 import json
 import signal
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The password of a BMC by another's hand: `ipmi_sim`, which keeps sixteen bytes of a new one whatever it says."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Power and boot device on OpenIPMI's BMC, checked with ipmitool as a second implementation."""
 
-from __future__ import annotations
-
 import subprocess
 import time
 from dataclasses import replace

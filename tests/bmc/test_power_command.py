@@ -1,7 +1,5 @@
 """`metalswarm power` as a person types it, with ipmi_sim and a real sshd."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import signal

@@ -1,7 +1,5 @@
 """`doctor --record` turns a BMC into a file that can be published and served again."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

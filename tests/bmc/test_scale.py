@@ -1,7 +1,5 @@
 """Many BMCs at once through the pool, a fifth of them dead: what `make bench-bmc` measures at 300, in small."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Our session against OpenIPMI's BMC: refusals, silence and what they leave behind."""
 
-from __future__ import annotations
-
 import signal
 import threading
 import time

@@ -1,7 +1,5 @@
 """A project in which `metalswarm` runs as a person types it. Its Pulumi CLI answers from files."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess
@@ -18,8 +16,6 @@ from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.wait import Run
 from tests.bmc.simulator import PASSWORD, USER, SimulatedBmc
 from tests.unit.ssh.loopback_sshd import make_key
-
-__all__ = ["OWNER", "Workstation", "entry_of"]
 
 OWNER = "shop/prod"
 _CLI = """#!/bin/sh

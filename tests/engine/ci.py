@@ -1,7 +1,5 @@
 """A stack of the real program on fake metal in a git repository, and `tools/ci.sh` run on it as a CI would."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Mapping
@@ -13,8 +11,6 @@ from tests.engine.fakemetal.stack import create_stack
 from tests.engine.project import CHECKOUT, Project
 from tests.lab.scenario import base, patched, write_inventory
 from tests.unit.review.github import TOKEN, Github
-
-__all__ = ["Checkout", "Ended"]
 
 _IGNORED = "*\n!.gitignore\n!__main__.py\n!Pulumi*.yaml\n!inventory.yaml\n"
 

@@ -1,7 +1,5 @@
 """A plugin `command`, asked as the Pulumi engine asks it."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
@@ -15,8 +13,6 @@ from google.protobuf.struct_pb2 import Struct
 from pulumi.runtime.proto import engine_pb2_grpc, provider_pb2, provider_pb2_grpc
 
 from tests.engine.project import CHECKOUT
-
-__all__ = ["STAND_IN", "UNKNOWN", "CommandPlugin", "secret", "started_plugin"]
 
 STAND_IN = CHECKOUT / "tools" / "command" / "pulumi-resource-command"
 UNKNOWN = "04da6b54-80e4-46f7-96ec-b56ff0331ba9"

@@ -1,7 +1,5 @@
 """Fixtures for tests on the real Pulumi engine."""
 
-from __future__ import annotations
-
 import shlex
 import sys
 from collections.abc import Iterator

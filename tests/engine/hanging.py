@@ -1,7 +1,5 @@
 """The stack traces of a Pulumi command that does not end."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Somebody who types Pulumi commands in a project on fake metal, and follows the advice of each refusal."""
 
-from __future__ import annotations
-
 import copy
 import json
 import subprocess

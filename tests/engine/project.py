@@ -1,7 +1,5 @@
 """A temporary Pulumi project on the real engine: file backend, own PULUMI_HOME, our provider server."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import json
@@ -20,8 +18,6 @@ import psutil
 import yaml
 
 from tests.engine.hanging import end_with_traces
-
-__all__ = ["Outcome", "Project"]
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 SERVER = CHECKOUT / "providers" / "server"

@@ -1,7 +1,5 @@
 """Pulumi's plugin `command`: one suite for the stand-in of this checkout and for the official one, if it is on PATH."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Programs with DockerHost, ConsulCluster, SwarmCluster and StackEngine on Pulumi's engine."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

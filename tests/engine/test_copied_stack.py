@@ -1,7 +1,5 @@
 """A stack whose configuration is a copy of another's, on the real engine."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from dataclasses import replace

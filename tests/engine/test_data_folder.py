@@ -1,7 +1,5 @@
 """Two checkouts with the same `folder`, like a workstation and a CI runner that deletes its checkout after each job."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """`tools/ci.sh deploy` after a merge: only approved disks are erased, and the run ends in order before its limit."""
 
-from __future__ import annotations
-
 import json
 import signal
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """What `pulumi destroy` says on the real engine: before the question, and again after a destroy that did not end."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Provider of `pulumi_docker` that a cluster gives to programs, on the real engine and over TLS."""
 
-from __future__ import annotations
-
 import json
 import os
 import ssl

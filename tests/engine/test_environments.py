@@ -1,7 +1,5 @@
 """Previews of the settings of every environment, on the real engine."""
 
-from __future__ import annotations
-
 import shutil
 
 import pytest

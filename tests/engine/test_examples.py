@@ -1,7 +1,5 @@
 """Copies of the example projects, outside the checkout."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Projects outside the checkout, which have Metalswarm as a package."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -6,8 +6,6 @@ the next run begins with the state from before. Every boundary is replayed in on
 pair of change and victim is also killed for real; with METALSWARM_TEST_KILLS=all, at every boundary, which takes hours.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import random

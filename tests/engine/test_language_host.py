@@ -1,7 +1,5 @@
 """The language host on the real engine: what a program prints, raises and sees."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.engine.project import Project

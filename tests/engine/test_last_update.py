@@ -1,7 +1,5 @@
 """Settings of the last update in the real state: kept by an `up` alone, also by one that failed."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Each value of `on_destroy` and `on_leave` on the real engine: the preview names what then happens to the hosts."""
 
-from __future__ import annotations
-
 import json
 import re
 from itertools import product

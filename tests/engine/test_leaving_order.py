@@ -1,7 +1,5 @@
 """A host that moves to another cluster: Pulumi removes its node, its Consul agent and its engine, in this order."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from pathlib import Path

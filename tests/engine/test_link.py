@@ -1,7 +1,5 @@
 """The shape that all resources share, on the real engine: lives, holds, and why a link is taken down."""
 
-from __future__ import annotations
-
 import json
 
 import pytest
@@ -177,6 +175,7 @@ def test_a_host_on_hold_changes_nothing_until_the_hold_is_lifted(chain):
 SETTLING = """
 import pulumi
 from metalswarm.runtime.program.registration import skip_dependents
+from metalswarm.runtime.program.exiting import exit_cleanly
 from metalswarm.runtime.program.settle import settle
 from parts import First, Next
 
@@ -189,6 +188,7 @@ async def main():
         first = First(name, dict(inputs))
         last = Next(name, {**inputs, "parent_id": first.id})
         Next(name + "-last", {**inputs, "parent_id": last.id})
+    exit_cleanly()
     await settle("probe/dev")
     return {"whole": True}
 

@@ -1,7 +1,5 @@
 """The program with the newest Pulumi SDK that pyproject.toml allows, and with the newest CLI."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

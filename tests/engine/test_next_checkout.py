@@ -1,7 +1,5 @@
 """A runner that deletes the checkout after each job: `tools/ci.sh` in a new one, with what earlier jobs have kept."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Jobs of a runner that deletes the checkout after each one, in a project that has Metalswarm as a package."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import sysconfig

@@ -1,7 +1,5 @@
 """A stack on fake metal reaches no other machine, also with a client that nothing has replaced."""
 
-from __future__ import annotations
-
 from tests.engine.fakemetal.stack import create_stack
 
 PROGRAM = "import dialling\ndialling.Bmc(dialling.Provider(), 'bmc', {})\n"

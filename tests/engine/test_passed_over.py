@@ -1,7 +1,5 @@
 """An operation that waits for a host learns that the real engine will not get to that host."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 
@@ -53,6 +51,7 @@ class DockerStacks(Resource, module="metalswarm", name="DockerStacks"):
 PROGRAM = """
 import pulumi
 from metalswarm.runtime.program import registration
+from metalswarm.runtime.program.exiting import exit_cleanly
 from metalswarm.runtime.program.settle import settle
 from parts import DockerStacks, Power, Provider
 
@@ -63,6 +62,7 @@ async def main():
     DockerStacks(Provider(), "blue", {"cluster": "blue"})
     first = Power(Provider(), "n1", {"host": "n1"})
     Power(Provider(), "n2", {"host": "n2"}, pulumi.ResourceOptions(depends_on=[first]))
+    exit_cleanly()
     await settle("probe/dev")
 
 

@@ -3,8 +3,6 @@
 An empty PULUMI_PARALLEL gives Pulumi's default of 4 operations a processor.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The comment of a pull request: one branch per case, `tools/ci.sh` run as a CI would, the comment against a file."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The real program on the real engine, its links without metal: what a preview refuses and what it tells."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """The policy pack in examples/policies, as the engine runs it in a preview and in an update."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import sys

@@ -1,7 +1,5 @@
 """Portainer on the real engine, with simulated hosts."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

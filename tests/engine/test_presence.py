@@ -1,7 +1,5 @@
 """A provider server or a program that is killed by itself: the run ends and says so, and the next one goes on there."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

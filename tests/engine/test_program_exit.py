@@ -1,7 +1,5 @@
 """Refusals, failures, interruptions and saved plans, with Pulumi's own script for running a Python program."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

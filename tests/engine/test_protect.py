@@ -1,7 +1,5 @@
 """Settings that forbid: nothing is deleted where one thing of it may not be."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """The private network is the default of a new cluster with a public address. The state tells which cluster is new."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Each row of the manual's table of Pulumi commands, on the real engine."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """The program itself, with links that only take notes: where a plan is refused, `up --skip-preview` touches no host."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

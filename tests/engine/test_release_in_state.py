@@ -1,7 +1,5 @@
 """The state names the release of the last update. Another release alone changes nothing, an older one is refused."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,10 +1,8 @@
-"""State, settings and program of released versions, with today's code.
+"""State and settings of released versions, with today's code.
 
 Each folder of tests/released is a release: the demo's stack as `pulumi stack export` gave it, and its settings.
 tests/golden/upgrades has the previews. After a change, rewrite them with `UPDATE_GOLDEN=1`, and read the diff.
 """
-
-from __future__ import annotations
 
 import os
 import re
@@ -44,7 +42,7 @@ def stack(project, release: Path):
     project.name = "metalswarm"
     project.environment |= secrets_of(release)
     (project.folder / "inventory").mkdir(parents=True)
-    project.create((release / "main.py.txt").read_text())
+    project.create((CHECKOUT / "__main__.py").read_text())
     copy_settings(release, project.folder)
     if (release / "Pulumi.yaml").exists():
         shutil.copy(release / "Pulumi.yaml", project.folder)

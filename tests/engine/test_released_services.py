@@ -3,8 +3,6 @@
 No test here has the plugin of `pulumi_docker`, and nothing is contacted.
 """
 
-from __future__ import annotations
-
 import shutil
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Scenario files that touch no host: refused edits, and a pool with another name."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Secret arguments of components and encrypted values in the stack file, on Pulumi's engine."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

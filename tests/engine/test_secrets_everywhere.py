@@ -1,7 +1,5 @@
 """A step prints secrets from every place and fails. Neither the commands' output nor any stored file has one."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

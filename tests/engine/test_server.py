@@ -1,7 +1,5 @@
 """The provider server under the real engine: width, cancel, ending, errors, progress."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """`metalswarm init --setup` with the Pulumi CLI and simulated BMCs, for a user with a new home directory."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """`https`, `notify` and scheduled jobs from the Python components."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

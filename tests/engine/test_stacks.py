@@ -1,7 +1,5 @@
 """Docker stacks on the real engine: what is compared, what the state keeps, and when a manager is asked."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

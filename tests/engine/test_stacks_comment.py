@@ -1,7 +1,5 @@
 """Changes of Docker stacks in the comment of a pull request."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

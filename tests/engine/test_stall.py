@@ -1,7 +1,5 @@
 """A link of an old incarnation that cannot be taken down: the run ends and says so, and the next one goes on there."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Swarms that a program describes in Python, beside other resources."""
 
-from __future__ import annotations
-
 import json
 import shutil
 

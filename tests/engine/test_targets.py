@@ -1,7 +1,5 @@
 """`--target` and `--exclude` on the real engine: they work, unless they would skip a check or break a cluster."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """State that a kill or a power cut left half written: each command of Metalswarm prints the command that repairs it."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

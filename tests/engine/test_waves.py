@@ -1,7 +1,5 @@
 """A raised generation of a whole pool on the real engine: hosts are taken down in waves, whatever runs at once."""
 
-from __future__ import annotations
-
 import json
 import textwrap
 

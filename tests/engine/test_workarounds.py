@@ -3,8 +3,6 @@
 If a test fails after an upgrade of Pulumi, the modules that it names may no longer be needed.
 """
 
-from __future__ import annotations
-
 import inspect
 import signal
 import subprocess

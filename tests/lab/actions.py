@@ -1,7 +1,5 @@
 """Comparison of the actions that a preview announces with those that its update records."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager

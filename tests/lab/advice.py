@@ -6,8 +6,6 @@ can act: the test says which words tell that person where to look, and what the 
 again" needs nothing else.
 """
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys
@@ -21,8 +19,6 @@ import yaml
 
 from tests.lab.labs import current_test, host_identity
 from tests.lab.stack import LabStack
-
-__all__ = ["FOLLOWED", "Person", "advice_of", "parts_of"]
 
 UP = "pulumi up"
 STATUS = "metalswarm status"

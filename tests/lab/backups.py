@@ -1,7 +1,5 @@
 """Helpers for the tests of volume backups."""
 
-from __future__ import annotations
-
 import json
 
 from lab.mirror import ensure_packages

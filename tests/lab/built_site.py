@@ -1,7 +1,5 @@
 """A manager and a worker with a site that a host builds: two replicas behind the proxy, uploads and a migration."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from lab.api import Lab

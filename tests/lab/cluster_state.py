@@ -1,7 +1,5 @@
 """State of a running cluster, as its clients and its members see it."""
 
-from __future__ import annotations
-
 import base64
 import json
 import threading
@@ -14,11 +12,8 @@ from typing import Any
 import httpx
 
 from metalswarm.pki.secrets import ClusterSecrets
-from metalswarm.settings.spec import Identity
+from metalswarm.settings.sections.swarm import Identity
 from tests.lab.stack import SEED, ApiRefusedError, LabStack
-
-__all__ = ["Answers", "SwarmClient", "Wanted", "asking", "counting", "differences", "wanted_clusters"]
-
 
 _PAUSE = 0.4
 

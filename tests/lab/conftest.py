@@ -1,7 +1,5 @@
 """Fixtures for tests on virtual servers, and logs of the lab when a test fails."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

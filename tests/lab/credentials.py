@@ -1,7 +1,5 @@
 """Ordinary clients that try one credential at each API of a lab's host."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import ssl
@@ -15,7 +13,7 @@ import httpx
 from metalswarm.pki.authority import Authority
 from metalswarm.pki.certificates import client_certificate
 from metalswarm.pki.secrets import ClusterSecrets
-from metalswarm.settings.spec import Identity
+from metalswarm.settings.sections.swarm import Identity
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,5 @@
 """A service on a lab that appends rows to a file in its volume."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Iterator
@@ -13,8 +11,6 @@ import yaml
 from tests.lab.snapshot import Shape, running
 from tests.lab.stack import IMAGE, LabStack, busybox_image
 from tests.waiting import wait_for
-
-__all__ = ["DATA", "DB", "IDLE", "THREE_HOSTS", "VOLUME", "Database", "database_stack", "placed"]
 
 VOLUME = "shop_data"
 DATA = f"/var/lib/docker/volumes/{VOLUME}/_data"

@@ -1,7 +1,5 @@
 """Settings of one cluster over a lab's hosts, for tests of Docker, Swarm, Consul and the container manager."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re
@@ -33,42 +31,25 @@ from metalswarm.errors import MetalError
 from metalswarm.settings.access import Access
 from metalswarm.settings.load import load_fleet
 from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.settings.sections.docker import DockerSpec
+from metalswarm.settings.sections.limits import Deadlines, Limits
+from metalswarm.settings.sections.swarm import Identity, SwarmSpec
 from metalswarm.settings.spec import (
     ClusterSpec,
     ConsulSpec,
     ContainerManagerSpec,
-    Deadlines,
-    DockerSpec,
     Fleet,
     HostSpec,
-    Identity,
-    Limits,
     OnLeave,
     PowerState,
     Purpose,
     ReadyFloors,
-    SwarmSpec,
 )
 from metalswarm.ssh.session import Ssh
 from metalswarm.stackengine.spec import ManagerNodeSpec
 from metalswarm.swarm.plan import BirthRecord, Role
 from metalswarm.swarm.spec import NodeSpec
 from metalswarm.wait import Run
-
-__all__ = [
-    "KEY",
-    "NEXT_KEY",
-    "SEED",
-    "Members",
-    "MemoryRecord",
-    "Rack",
-    "advised",
-    "reinstall",
-    "reinstall_all",
-    "together",
-    "within",
-]
-
 
 SEED = bytes(range(32))
 _DEADLINES = Deadlines(

@@ -1,7 +1,5 @@
 """A floating address in a lab, and its clients. The lab's mirror has the packages."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 import threading

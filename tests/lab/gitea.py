@@ -1,7 +1,5 @@
 """A Gitea on the loopback interface, with a runner that works on this machine, built from their Go modules."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os
@@ -20,8 +18,6 @@ from tests.waiting import wait_for
 from tools import __main__ as tools
 from tools.cache import ROOT
 from tools.golang import go_variables
-
-__all__ = ["Gitea", "gitea"]
 
 _GITEA = ROOT / "tools" / "go" / "gitea"
 _SETTINGS = """\

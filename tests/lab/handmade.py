@@ -1,7 +1,5 @@
 """Swarm set up by hand on a lab's hosts, without metalswarm."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys
@@ -19,8 +17,6 @@ from tests.engine.project import CHECKOUT, Outcome, Project
 from tests.lab.fleets import reinstall_all
 from tests.lab.stack import IMAGE
 from tests.waiting import wait_for
-
-__all__ = ["AdoptedStack", "HandMade"]
 
 
 @dataclass

@@ -1,7 +1,5 @@
 """A routed lab as its visitors see it, and a capture of the packets that its hosts send."""
 
-from __future__ import annotations
-
 import ctypes
 import socket
 import struct

@@ -1,7 +1,5 @@
 """Labs for tests: names and networks that no other lab has, a clean state, and what a failed test leaves."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import re
@@ -24,21 +22,6 @@ from lab.modern import make_modern
 from lab.process import output
 from lab.spec import LabSpec, System, read_lab
 from tests.engine.project import CHECKOUT
-
-__all__ = [
-    "STANDING",
-    "current_test",
-    "free_slot",
-    "fresh_hosts",
-    "host_identity",
-    "keep_logs",
-    "kept_logs",
-    "no_answers_to_containers",
-    "small_lab",
-    "ssh",
-    "traces",
-]
-
 
 STANDING: list[LabSpec] = []
 """The labs that this test run has up."""

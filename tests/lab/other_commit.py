@@ -1,7 +1,5 @@
 """A stack that runs the code of another commit."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

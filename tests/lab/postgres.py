@@ -1,7 +1,5 @@
 """Debian's PostgreSQL as an image for lab hosts, and a client for it."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 import socket

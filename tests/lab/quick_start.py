@@ -1,7 +1,5 @@
 """The README's quick start on hosts with their own kernel, and what visitors of its ports get."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

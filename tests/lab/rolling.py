@@ -1,7 +1,5 @@
 """Helpers for tests of rolling changes, on a cluster with one manager and two workers."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Running `pulumi up` or `pulumi destroy` that a test kills or interrupts, and the steps after a kill."""
 
-from __future__ import annotations
-
 import os
 import queue
 import signal
@@ -13,8 +11,6 @@ import psutil
 
 from tests.lab.stack import LabStack
 from tests.waiting import wait_for
-
-__all__ = ["RunningUp", "resume", "unlock"]
 
 
 class RunningUp:

@@ -1,7 +1,5 @@
 """Scenarios as data: a start, edits of the fleet document, and what each edit must do."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -13,19 +11,6 @@ import yaml
 from lab.spec import LabSpec
 from tests.demo import demo_fleet
 from tests.engine.project import Outcome
-
-__all__ = [
-    "SCENARIOS",
-    "Scenario",
-    "Sequence",
-    "Step",
-    "base",
-    "broken_orders",
-    "layout",
-    "patched",
-    "scenarios",
-    "write_inventory",
-]
 
 SCENARIOS = Path(__file__).parent / "scenarios"
 

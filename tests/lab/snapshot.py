@@ -1,7 +1,5 @@
 """Cluster that already runs, for the tests of a module, from a snapshot that is made once in a checkout."""
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import inspect
@@ -30,8 +28,6 @@ from tests.lab.labs import STANDING, keep_logs, no_answers_to_containers, small_
 from tests.lab.stack import LabStack
 from tests.waiting import wait_for
 from tools.pulumi import pulumi
-
-__all__ = ["Shape", "engine_hosts", "running", "stack"]
 
 _SLOTS = 3
 _FILES = ("__main__.py", "requirements.lock", "tests/lab/stack.py", "tests/lab/snapshot.py")

@@ -1,7 +1,5 @@
 """Stack on a lab: the real program on the real Pulumi engine, and what the hosts say afterwards."""
 
-from __future__ import annotations
-
 import base64
 import copy
 import io
@@ -26,26 +24,12 @@ from lab.machine.modern import is_modern
 from metalswarm.pki.authority import Authority
 from metalswarm.pki.certificates import client_certificate
 from metalswarm.pki.secrets import ClusterSecrets
-from metalswarm.settings.spec import Identity
+from metalswarm.settings.sections.swarm import Identity
 from tests.demo import demo_fleet
 from tests.engine.project import CHECKOUT, Outcome, Project
 from tests.lab.actions import check_actions, recorded
 from tests.waiting import wait_for
 from tools.pulumi import pulumi
-
-__all__ = [
-    "IMAGE",
-    "ApiRefusedError",
-    "LabStack",
-    "busybox_image",
-    "failure",
-    "fleet_document",
-    "marker",
-    "ready_stack",
-    "replicated_service",
-    "warnings",
-]
-
 
 IMAGE = "metalswarm/probe:1"
 PORT = 8088

@@ -1,7 +1,5 @@
 """Stand-ins for the official images of Traefik, Python, PostgreSQL and Redis, with the real programs."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import re

@@ -1,14 +1,10 @@
 """Shell in a terminal, as a person has it: commands ask their questions there, and get the answers that are typed."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from pathlib import Path
 
 import pexpect
-
-__all__ = ["Terminal"]
 
 _PROMPT = r"status (\d+) > $"
 _CONTROL = re.compile(r"\x1b(?:\[[0-9;?]*[A-Za-z]|\][^\x07\x1b]*(?:\x07|\x1b\\)|[78=>])|\r")

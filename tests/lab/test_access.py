@@ -1,7 +1,5 @@
 """What people need of a running cluster: Consul's command line and web page, the container manager, and images."""
 
-from __future__ import annotations
-
 import ssl
 import subprocess
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Adoption of a swarm set up by hand: nothing restarts, and later updates manage them."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Iterator

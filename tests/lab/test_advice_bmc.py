@@ -1,7 +1,5 @@
 """Faults of a BMC while a cluster runs: what the screen says next cures each of them."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field

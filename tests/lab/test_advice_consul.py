@@ -1,7 +1,5 @@
 """Faults of Consul on a running cluster: the advice on the screen cures each of them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Clusters and stacks that are deleted: what the screen names first, and the advice of each refusal."""
 
-from __future__ import annotations
-
 import copy
 import re
 

@@ -1,8 +1,6 @@
 """Advice for faults of hosts, followed literally: it cures, erases nothing that nobody asked for, and keeps all "
 "data."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from pathlib import Path

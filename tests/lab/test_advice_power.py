@@ -1,7 +1,5 @@
 """Power cuts of a cluster whose Docker stacks run: what `metalswarm status` advises brings everything back."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator, Sequence
 from pathlib import Path

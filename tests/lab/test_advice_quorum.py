@@ -1,7 +1,5 @@
 """Two of three managers are lost for good: the command and the edits on the screen bring the cluster back."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Iterator
 from pathlib import Path

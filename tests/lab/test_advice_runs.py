@@ -1,7 +1,5 @@
 """Killed runs: a person does what the screen says, and the next run continues or takes back what was begun."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.lab.advice import Person

@@ -1,7 +1,5 @@
 """Faults of Docker and Swarm, cured by a person who does literally what the screen says."""
 
-from __future__ import annotations
-
 import copy
 import subprocess
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Miniflux with Docker's defaults, an ingress port and virtual addresses, on a host with its own kernel."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Good and bad releases of Wagtail and Miniflux, while clients visit both. The tests continue one another."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor

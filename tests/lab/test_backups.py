@@ -1,7 +1,5 @@
 """Backups of the cluster n1: to the keeper n2, and to servers on n2. The tests of each job build on each other."""
 
-from __future__ import annotations
-
 import base64
 import json
 import subprocess

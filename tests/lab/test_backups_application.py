@@ -1,7 +1,5 @@
 """Backups of a Docker stack with every kind of mount, on n1 and n2. The tests build on each other."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Backups that nobody has configured. n1 is the manager; the worker n2 has the database, and is the other keeper."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

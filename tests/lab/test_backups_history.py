@@ -1,7 +1,5 @@
 """The backups outlast their keepers. The database is on n1, so at first only n2 has them; the tests build on that."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.lab.backups import HOME, REPOSITORY, backup_stack, configure, says

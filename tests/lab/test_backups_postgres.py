@@ -1,7 +1,5 @@
 """PostgreSQL survives the death of its host, behind firewalls. The tests build on each other."""
 
-from __future__ import annotations
-
 import itertools
 import subprocess
 import threading

@@ -1,7 +1,5 @@
 """Production on n1 and its copy on n3 write to one server on n2. The tests build on each other."""
 
-from __future__ import annotations
-
 import base64
 import shlex
 from dataclasses import replace

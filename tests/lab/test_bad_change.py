@@ -1,7 +1,5 @@
 """An engine setting that breaks containers stops at the first host, and a failing job fails the update."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

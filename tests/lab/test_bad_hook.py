@@ -1,7 +1,5 @@
 """Hooks with `drain` and reboots: their order, and the services that must run again afterwards."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A reinstallation after which a global service does not run stops at the first host."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

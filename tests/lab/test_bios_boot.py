@@ -1,7 +1,5 @@
 """Pending BIOS settings of a lab's host become current at each kind of boot."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

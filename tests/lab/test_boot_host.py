@@ -1,7 +1,5 @@
 """Boot service on a host over SSH, beside a DHCP server that is there already; erased disks and a broken image."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Parts that a boot host prepares: facts of an image, the RAM system, and packages with drivers. No server boots."""
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import json

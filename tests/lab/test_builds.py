@@ -4,8 +4,6 @@ At first, n2 is outside the cluster, and its engine stands for that of the works
 and the others the classic one.
 """
 
-from __future__ import annotations
-
 import json
 import random
 import shlex

@@ -3,8 +3,6 @@
 Docker Engine on n2 runs with the kernel's 32-bit personality, so its node is an i686, which needs no emulation.
 """
 
-from __future__ import annotations
-
 import json
 import signal
 import tempfile

@@ -3,8 +3,6 @@
 n1 is the manager, and n2 a stranger until it joins. This machine is the workstation. The tests build on each other.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A program with the four components scales a swarm and gives hosts another purpose, on virtual servers."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

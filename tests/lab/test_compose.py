@@ -1,7 +1,5 @@
 """A Compose file with every translation, on real engines."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Keys that mean something else in Swarm than in Compose, and restarts, on real engines."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from typing import Any

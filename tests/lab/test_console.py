@@ -1,7 +1,5 @@
 """`metalswarm console` reaches the login prompt of an emulated server."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

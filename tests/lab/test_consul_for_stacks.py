@@ -1,7 +1,5 @@
 """A service on a worker uses the cluster's Consul, also after changes. The tests continue one another."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Consul and the container manager's ring on hosts that really boot: formed, shrunk, evicted, grown again."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 METALSWARM_LAB_CONSUL names the binary to upgrade to.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

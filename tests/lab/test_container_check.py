@@ -1,7 +1,5 @@
 """The health check of a host outside any swarm, of one whose log server is a service, and of one that Consul fails."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from collections.abc import Iterator

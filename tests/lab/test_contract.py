@@ -1,7 +1,5 @@
 """The contract of the simulator, on real engines."""
 
-from __future__ import annotations
-
 import json
 import secrets
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 After every test each host is once in the swarm, in Consul and in the ring, and no manager is lost.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import signal

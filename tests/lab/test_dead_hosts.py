@@ -1,7 +1,5 @@
 """Hosts that were reset, died or only half died: no stale node stays, and other hosts keep running."""
 
-from __future__ import annotations
-
 import pytest
 
 from lab.bmc.client import PowerAct

@@ -1,7 +1,5 @@
 """A destroy erases the host of a database with `on_destroy: reinstall`, and its preview says so first."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.lab.actions import report_of

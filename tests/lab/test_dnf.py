@@ -1,7 +1,5 @@
 """Packages of the RHEL family, and Docker's repository: real dnf, rpm and apt, with repositories of our own."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -22,7 +20,7 @@ from metalswarm.host.facts import observe_facts
 from metalswarm.host.package_managers import packages_of
 from metalswarm.settings.access import Access
 from metalswarm.settings.secrets.credentials import Credentials
-from metalswarm.settings.spec import Deadlines
+from metalswarm.settings.sections.limits import Deadlines
 from metalswarm.ssh.pool import SshPool
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Run

@@ -1,7 +1,5 @@
 """Docker Engine on a real host: installed, reached over mutual TLS, changed, rotated, removed."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Resources of `pulumi_docker` on a cluster's own provider, with the real plugin."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`metalswarm doctor` on a host that really runs."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from functools import partial

@@ -1,7 +1,5 @@
 """Drain of a node with running services: waited for, stuck, refused, stopped, and spread again."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The guide "Staging and production", then forced replacements, a rename and a destroy, under a client's load."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

@@ -1,7 +1,5 @@
 """Hosts that were off until all their certificates had expired, and one that was reinstalled meanwhile."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from dataclasses import replace
@@ -22,7 +20,8 @@ from metalswarm.consul.spec import MemberSpec
 from metalswarm.consul.state import observe_member
 from metalswarm.docker.config import observe_engine
 from metalswarm.pki.authority import BOTH, Authority
-from metalswarm.settings.spec import Artifact, Identity
+from metalswarm.settings.sections.artifact import Artifact
+from metalswarm.settings.sections.swarm import Identity
 from metalswarm.swarm.managers import observe_node
 from metalswarm.swarm.membership.join import ensure_node
 from tests.lab.fleets import SEED, MemoryRecord, Rack, reinstall, reinstall_all, together

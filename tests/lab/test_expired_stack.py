@@ -1,7 +1,5 @@
 """A cluster with three managers that nobody has updated for a long time."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

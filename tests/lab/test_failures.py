@@ -1,7 +1,5 @@
 """Failures of hosts and BMCs: one clear error each, other hosts go on, the next `up` finishes the job."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

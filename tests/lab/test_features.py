@@ -1,7 +1,5 @@
 """Several host features in one update, their drift, and their removal. The tests build on each other."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.lab.labs import small_lab

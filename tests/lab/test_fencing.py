@@ -1,7 +1,5 @@
 """A database whose host is only cut off never serves its old copy again. The tests build on each other."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A migration that has completed, while its volume moves and its first host leaves."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.lab.labs import small_lab

@@ -1,7 +1,5 @@
 """The firewall of a running cluster. This machine is the admin, and n3 an outsider. The tests build on each other."""
 
-from __future__ import annotations
-
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The steps of the installation guide, without internet: from a BMC's address to a swarm on an emulated machine."""
 
-from __future__ import annotations
-
 import socket
 from pathlib import Path
 

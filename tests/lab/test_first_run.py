@@ -1,7 +1,5 @@
 """The first update on servers as a provider delivers them, with only what the page of requirements names."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import subprocess

@@ -1,7 +1,5 @@
 """The first start of `examples/postgres` is interrupted, on Debian 12 with its Docker Engine 20.10."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A user's own HTTPS proxy and the API behind a floating address, on three managers with a firewall."""
 
-from __future__ import annotations
-
 import json
 import re
 import ssl

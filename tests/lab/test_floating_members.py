@@ -1,7 +1,5 @@
 """A floating address on a pool of workers that join, are reinstalled and leave. The tests build on each other."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.lab.floating import add_floating, drained, holders, no_failed_request, request

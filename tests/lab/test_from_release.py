@@ -1,7 +1,5 @@
 """A running cluster of release 0.3 with a database, upgraded as CHANGELOG.md says."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

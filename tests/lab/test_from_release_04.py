@@ -1,7 +1,5 @@
 """A running cluster of release 0.4 with a database, a migration, backups, a firewall and a floating address."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A running cluster of release 0.5 with a built site, HTTPS, a migration, a schedule, notifications and backups."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Faults of the hardware of free servers: what `doctor` says next cures each of them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A dead worker, replaced by an edit that `metalswarm heal` proposes and `pulumi up` carries out."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections.abc import Iterator

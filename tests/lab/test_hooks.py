@@ -1,7 +1,5 @@
 """Hooks and tuning profiles on a small cluster: after ready, after join, before leave, a secret, a failure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

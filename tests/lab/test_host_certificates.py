@@ -1,7 +1,5 @@
 """Nothing that a host stores opens the engine of another: in a new cluster, and in an old one after one edit."""
 
-from __future__ import annotations
-
 import base64
 import json
 import ssl

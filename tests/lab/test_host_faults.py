@@ -3,8 +3,6 @@
 The program succeeds after a limited number of attempts, or fails with one clear error and succeeds without the fault.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -28,7 +26,9 @@ from metalswarm.machine.records import HostRecords
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.settings.access import Access, BmcAddress, BmcProtocol
 from metalswarm.settings.secrets.credentials import Credentials
-from metalswarm.settings.spec import Deadlines, DockerSpec, Fleet, Limits, OnLeave, ReadyFloors
+from metalswarm.settings.sections.docker import DockerSpec
+from metalswarm.settings.sections.limits import Deadlines, Limits
+from metalswarm.settings.spec import Fleet, OnLeave, ReadyFloors
 from metalswarm.swarm.membership.join import ensure_node
 from metalswarm.wait import Run
 from tests.lab.fleets import MemoryRecord, Rack, reinstall, together, within

@@ -1,7 +1,5 @@
 """Ready state of a real host: ownership, expected hardware, hooks, packages, services, reinstall."""
 
-from __future__ import annotations
-
 import hashlib
 import tarfile
 import threading
@@ -26,12 +24,17 @@ from metalswarm.host.job import Job, JobState, observe_job, run_job
 from metalswarm.host.marker import MARKER_PATH
 from metalswarm.host.package_managers import packages_of
 from metalswarm.host.packages import unstoppable
-from metalswarm.host.ready import ReadySpec, make_ready, observe_ready, prove_new_incarnation, release_host
+from metalswarm.host.plan import prove_new_incarnation
+from metalswarm.host.ready import make_ready, observe_ready, release_host
+from metalswarm.host.spec import ReadySpec
 from metalswarm.rollout.hooks import end_hook, ensure_hook
 from metalswarm.settings.access import Access
 from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.settings.sections.artifact import Artifact
+from metalswarm.settings.sections.docker import DockerSpec
+from metalswarm.settings.sections.limits import Deadlines, Limits
 from metalswarm.settings.sections.requirements import Amount, DiskSpec, Expectations, NicSpec
-from metalswarm.settings.spec import Artifact, Deadlines, DockerSpec, Fleet, HookSpec, Limits, Moment, ReadyFloors
+from metalswarm.settings.spec import Fleet, HookSpec, Moment, ReadyFloors
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Pending, Run, wait_until
 from tests.lab.labs import small_lab

@@ -1,7 +1,5 @@
 """`https` comes to a running cluster that has a firewall and no floating address, and leaves it again."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

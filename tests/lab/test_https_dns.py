@@ -1,7 +1,5 @@
 """From the stack file to a wildcard site that has no address in DNS, with a downloaded lego 5 and the server Knot."""
 
-from __future__ import annotations
-
 import hashlib
 import tarfile
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Volumes that only an image declares, with the manager n1 and the worker n2. The tests build on each other."""
 
-from __future__ import annotations
-
 import json
 import tempfile
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Ingress ports and virtual addresses, on hosts with their own kernel."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

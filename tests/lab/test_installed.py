@@ -1,7 +1,5 @@
 """A team without a checkout: from an empty folder to a swarm and back, with what documents and commands say."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Interrupted `up`: the next one finishes, reinstalls no host, and leaves nothing stale."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Start and end of labs: `up` twice, `down` without a trace, two labs at a time, interrupted commands."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """Power and boot devices of lab hosts, over real IPMI."""
 
-from __future__ import annotations
-
 import json
 import socket
 from collections.abc import Iterator

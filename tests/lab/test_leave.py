@@ -1,7 +1,5 @@
 """A cluster that its owner manages by hand, as docs/operations/leave.md describes, and the way back."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """A registry that answers 429: images come from the host that runs them, or nothing stops."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import threading

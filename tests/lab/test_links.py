@@ -3,8 +3,6 @@
 The tests build on each other. Containers may have no bonds and VLANs, so only their networkd units are checked.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from dataclasses import replace
@@ -25,7 +23,7 @@ from metalswarm.host.network_plan import choose_cards, network_document
 from metalswarm.rollout.system import change_system
 from metalswarm.settings.checking.links import resolve_network
 from metalswarm.settings.models.boot_model import BootModel
-from metalswarm.settings.models.stack_model import HostNetworkModel
+from metalswarm.settings.models.hardware_model import HostNetworkModel
 from metalswarm.settings.sections.layout import NetworkSpec
 from metalswarm.wait import Run
 from tests.lab.fleets import Rack, reinstall_all, together

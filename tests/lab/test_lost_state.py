@@ -1,7 +1,5 @@
 """State, inventory and stack file of a cluster of ours are gone; what is on its hosts brings it back as it runs."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from pathlib import Path

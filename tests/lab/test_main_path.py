@@ -3,8 +3,6 @@
 n1 to n3 are managers, the worker n4 has Miniflux's database, and n5 is a spare. The tests continue one another.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import ssl

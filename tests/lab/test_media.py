@@ -3,8 +3,6 @@
 The tests build on each other.
 """
 
-from __future__ import annotations
-
 import re
 import socket
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A service with a minimum of healthy replicas, on real Docker. A file in its volume decides its health check."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

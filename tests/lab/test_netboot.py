@@ -1,7 +1,5 @@
 """Systems that the boot service installs over the network, on emulated machines with BIOS and with UEFI."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A cluster on Debian 12 is reinstalled with Debian 13 and its newer engine, under a running service."""
 
-from __future__ import annotations
-
 import subprocess
 import threading
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Ingress ports with the newest Docker Engine, on a host with its own kernel."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A user's copy of `examples/postgres` from commit 2b0453d0 takes over the corrections, as `CHANGELOG.md` says."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import time

@@ -1,7 +1,5 @@
 """Changes of hardware: another server with the same name, a moved BMC, the loss of the only manager."""
 
-from __future__ import annotations
-
 import selectors
 import shutil
 import socket

@@ -1,7 +1,5 @@
 """Installations over SSH on an emulated server like a rented one: no BMC, no DHCP, Secure Boot, LACP, a /32 address."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

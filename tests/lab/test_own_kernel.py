@@ -1,7 +1,5 @@
 """Life of a host with its own kernel: power cut, reboot, shutdown and a new installation."""
 
-from __future__ import annotations
-
 import pytest
 
 from lab.bmc.client import PowerAct

@@ -1,7 +1,5 @@
 """`examples/postgres` on servers that are only half dead, while clients write."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Iterator

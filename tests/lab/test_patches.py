@@ -1,7 +1,5 @@
 """Package upgrades and BIOS settings of a pool, as rolling changes."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator

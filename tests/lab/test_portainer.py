@@ -1,7 +1,5 @@
 """Portainer on real engines: its simulated server and agents, from the first update to their removal."""
 
-from __future__ import annotations
-
 import io
 import json
 import subprocess

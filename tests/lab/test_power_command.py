@@ -1,7 +1,5 @@
 """`metalswarm power` keeps the quorums of a running cluster, and still switches a manager that is cut off."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

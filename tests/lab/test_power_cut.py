@@ -1,7 +1,5 @@
 """What an update has reported as done survives a power cut, on a host with its own kernel."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Edits whose preview is hard to get right. Each `up` compares its actions with those of its preview."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A cluster with a private network. n3 and n4 are strangers until they join. The tests build on each other."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

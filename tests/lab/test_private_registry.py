@@ -1,7 +1,5 @@
 """A private registry with a login: only the settings know it, and every host gets the image."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path

@@ -3,8 +3,6 @@
 From the push to the deploy, and a forged approval.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

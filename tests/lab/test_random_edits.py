@@ -3,8 +3,6 @@
 METALSWARM_TEST_EDITS and METALSWARM_TEST_SEED choose the sequence. METALSWARM_TEST_COMMIT tests another commit.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import subprocess

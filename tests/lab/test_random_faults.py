@@ -1,7 +1,5 @@
 """`examples/postgres` under a string of random faults, while clients write."""
 
-from __future__ import annotations
-
 import os
 import random
 import time

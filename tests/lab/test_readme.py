@@ -1,7 +1,5 @@
 """The README's commands on virtual servers: the first swarm, and the edit of the dev stack with its preview."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import sys

@@ -1,7 +1,5 @@
 """Boot device, power and ready state over Redfish: one host with `protocol: redfish`, one with `auto`."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 

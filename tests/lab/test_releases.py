@@ -1,7 +1,5 @@
 """Good and bad releases of a site behind HAProxy, while a client polls it without retries."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Rented servers: n1 accepts only SSH at its public address, and n2 is behind NAT. Both have a private network."""
 
-from __future__ import annotations
-
 import shlex
 import socket
 import subprocess

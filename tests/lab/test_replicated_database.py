@@ -1,7 +1,5 @@
 """Wagtail on `examples/postgres`, while clients write through HTTPS. The tests continue one another."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from pathlib import Path

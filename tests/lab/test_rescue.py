@@ -1,7 +1,5 @@
 """Backups of a living cluster, and a cluster that has lost two of three managers and Consul servers for good."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A cluster loses all managers, all servers or its state: the steps of docs/failures bring it back."""
 
-from __future__ import annotations
-
 import base64
 import copy
 import re

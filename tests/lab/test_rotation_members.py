@@ -1,7 +1,5 @@
 """Rotation of Consul's CA, gossip key and tokens without a restart, and of the container manager's key."""
 
-from __future__ import annotations
-
 import json
 import socket
 import ssl
@@ -24,7 +22,7 @@ from metalswarm.pki.authority import BOTH, Authority, generation_of, generations
 from metalswarm.pki.certificates import client_certificate
 from metalswarm.pki.renewal import is_due
 from metalswarm.pki.secrets import ClusterSecrets
-from metalswarm.settings.spec import Identity
+from metalswarm.settings.sections.swarm import Identity
 from metalswarm.stackengine.api import StackEngine
 from metalswarm.stackengine.driver import RingNode
 from metalswarm.stackengine.node import ensure_manager_node

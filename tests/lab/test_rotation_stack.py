@@ -1,7 +1,5 @@
 """Rotation of all secrets of a cluster in one `up`, while clients use it."""
 
-from __future__ import annotations
-
 import json
 import ssl
 import subprocess
@@ -13,7 +11,7 @@ import pytest
 
 from metalswarm.pki.authority import Authority, trusted
 from metalswarm.pki.secrets import ClusterSecrets
-from metalswarm.settings.spec import Identity
+from metalswarm.settings.sections.swarm import Identity
 from tests.lab import snapshot
 from tests.lab.stack import MANAGER_KEY, ApiRefusedError, LabStack
 

@@ -1,7 +1,5 @@
 """Rotation of join tokens, root CA and engine certificates in a running swarm, from which no node disappears."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The network of a routed lab, without a cluster."""
 
-from __future__ import annotations
-
 import re
 from subprocess import check_output
 

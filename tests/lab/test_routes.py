@@ -1,7 +1,5 @@
 """Versions that the proxy cannot reach are released to a service with one replica, while a client keeps asking."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The table on the security page, and the guide that revokes each of its credentials."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

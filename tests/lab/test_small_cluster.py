@@ -1,7 +1,5 @@
 """Cluster of one manager and two workers: a stopped engine, a host on hold, workers that leave."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

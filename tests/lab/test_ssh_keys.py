@@ -1,7 +1,5 @@
 """A revoked key on servers whose sudo user got a copy of root's keys. n2 is a running spare."""
 
-from __future__ import annotations
-
 import asyncio
 
 import asyncssh

@@ -1,7 +1,5 @@
 """Docker stacks of a cluster on real engines, from the first update to their removal."""
 
-from __future__ import annotations
-
 import base64
 import copy
 import json

@@ -1,7 +1,5 @@
 """Stuck replicas, stated conditions and a lost overlay, on real Docker. Files in its volume decide a health check."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from pathlib import Path

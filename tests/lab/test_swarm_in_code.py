@@ -1,7 +1,5 @@
 """A swarm that a program describes in Python, on virtual servers."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

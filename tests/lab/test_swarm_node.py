@@ -1,7 +1,5 @@
 """Swarm membership on real hosts: first manager, roles, drain, dead nodes, stale nodes, end of a cluster."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Iterator

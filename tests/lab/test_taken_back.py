@@ -1,7 +1,5 @@
 """Edits of a living cluster that were cut short: the next `up` finishes them, or undoes what was begun."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.lab import snapshot

@@ -1,7 +1,5 @@
 """An election while a task waits for its health check, on real Docker. A file on the host decides that check."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path

@@ -3,8 +3,6 @@
 The tests build on each other, but a failed check does not stop the later ones.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 import socket

@@ -1,7 +1,5 @@
 """Scheduled jobs and notifications on three managers. Each test continues from the one before."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """Transitions of a running cluster, one for each scenario file: preview, changes, running services, leftovers."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor

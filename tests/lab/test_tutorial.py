@@ -1,7 +1,5 @@
 """The tutorial's lines as they stand. Then its site gets a renewal, and the holder of its address loses power."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Cluster whose internal traffic uses another network than SSH and the users."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from ipaddress import IPv4Network, ip_address
@@ -9,7 +7,7 @@ from ipaddress import IPv4Network, ip_address
 import pytest
 
 from lab.api import Lab
-from metalswarm.settings.spec import SwarmSpec
+from metalswarm.settings.sections.swarm import SwarmSpec
 from metalswarm.swarm.membership.join import ensure_node
 from metalswarm.swarm.spec import NodeResult
 from tests.lab.fleets import MemoryRecord, Rack, reinstall, together

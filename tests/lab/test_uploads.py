@@ -1,7 +1,5 @@
 """Releases of a built site with uploads, behind the proxy."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A database with a local volume on real engines: it stays with its data."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """A database on real engines after steps that nobody planned. Its rows are never lost or hidden."""
 
-from __future__ import annotations
-
 import copy
 import json
 import re

@@ -1,7 +1,5 @@
 """A volume whose host is reinstalled, relabelled, released or dead."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

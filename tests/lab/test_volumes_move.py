@@ -1,7 +1,5 @@
 """Moves of a volume between real hosts, also those that fail or are killed."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Two servers go from one stack to another, one by removal and one by a destroy, with the rows of a database."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Volumes that the swarm cannot show: on a member that has left it, and on a manager whose engine is stopped."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.lab.database import DATA, DB, VOLUME, database_stack

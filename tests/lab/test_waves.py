@@ -1,7 +1,5 @@
 """Rolling engine changes and reboots in a running swarm of three managers and two workers."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
@@ -12,7 +10,9 @@ import pytest
 from lab.api import Lab
 from metalswarm.actions import Action, Verb
 from metalswarm.cluster.rollout_state.disrupt import DRAINED_NOTE
-from metalswarm.cluster.rollout_state.slots import WaveStopped, slot_of
+from metalswarm.cluster.rollout_state.plan import slot_of
+from metalswarm.cluster.rollout_state.slots import WaveStopped
+from metalswarm.cluster.rollout_state.trials import Layer
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent
 from metalswarm.docker.config import observe_engine
@@ -21,7 +21,7 @@ from metalswarm.errors import Cancelled, MetalError
 from metalswarm.features.contract import FeatureChange
 from metalswarm.features.reboot.plan import FEATURE
 from metalswarm.host.reboot import read_boot_id
-from metalswarm.rollout.rolling import Layer, rolling
+from metalswarm.rollout.rolling import rolling
 from metalswarm.rollout.system import change_system
 from metalswarm.swarm.membership.join import ensure_node
 from metalswarm.swarm.state import observe_view

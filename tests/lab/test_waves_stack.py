@@ -1,7 +1,5 @@
 """Rolling changes by the real program: shown in a preview, carried out one worker at a time."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Hosts without a BMC on the whole program: what works, and what the pool's settings refuse."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

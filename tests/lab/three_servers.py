@@ -4,8 +4,6 @@ The lab replaces only the outside world: the provider, DNS, Let's Encrypt, Docke
 A kept lab remembers the finished steps, so the next run continues after them.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -3,8 +3,6 @@
 The lab replaces only the outside world: the addresses, DNS, Let's Encrypt, Docker Hub, and the download of Consul.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

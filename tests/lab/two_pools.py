@@ -1,7 +1,5 @@
 """A cluster with one manager and two workers, each in a pool of its own, and a Docker stack on it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Plays random histories, and prints a shrunk one for each kind of violation."""
 
-from __future__ import annotations
-
 import argparse
 import gc
 import os

@@ -1,7 +1,5 @@
 """Stand-in for the script of metalswarm/features/backups. A repository is one file of its keeper."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection

@@ -1,7 +1,5 @@
 """A virtual clock, and operations that take turns on it in one thread."""
 
-from __future__ import annotations
-
 import heapq
 import random
 from collections.abc import Callable

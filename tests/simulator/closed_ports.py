@@ -1,7 +1,5 @@
 """The lists of the closed ports on the hosts. No packet is filtered."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import TYPE_CHECKING
 

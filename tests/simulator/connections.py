@@ -1,7 +1,5 @@
 """Stand-ins for the connections of a context: SSH, BMCs and Consul."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, nullcontext

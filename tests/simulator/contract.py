@@ -3,8 +3,6 @@
 A check that nothing happens to a task waits for a later change of the service `witness`, not for a time.
 """
 
-from __future__ import annotations
-
 import copy
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """The API of a host's Docker Engine, and `docker stack deploy`. Source: Docker Engine API reference."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """The steps of a history that only edit the project's files."""
 
-from __future__ import annotations
-
 import copy
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What Pulumi's engine does with the real providers, with `continue-on-error` and without checkpoints."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext

@@ -1,7 +1,5 @@
 """Random histories: how they are made, played and shrunk."""
 
-from __future__ import annotations
-
 import random
 import traceback
 from collections.abc import Iterator, Sequence

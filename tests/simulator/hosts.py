@@ -1,7 +1,5 @@
 """Servers with their power, disks, volumes and containers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any

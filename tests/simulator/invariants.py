@@ -1,7 +1,5 @@
 """What the result of a command promises, compared with the world."""
 
-from __future__ import annotations
-
 import copy
 import json
 import re

@@ -1,7 +1,5 @@
 """The rows that clients have had acknowledged, and the invariants that hold at every moment."""
 
-from __future__ import annotations
-
 import copy
 import json
 import re

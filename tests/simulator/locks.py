@@ -1,7 +1,5 @@
 """Locks on hosts. Like real ones, they end with their process or their connection."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from metalswarm.host.lock import Busy

@@ -1,7 +1,5 @@
 """The end of each random history: the hardware is repaired, and following the advice has to give a green `status`."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 

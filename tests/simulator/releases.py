@@ -1,7 +1,5 @@
 """Clusters as earlier releases have left them."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The stack `data`, a replicated database with a minimum: its steps, and what the minimum promises."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from metalswarm.compose.services.min_replicas import MIN_REPLICAS

@@ -1,7 +1,5 @@
 """A project with its workstation and its world, and the commands of the product."""
 
-from __future__ import annotations
-
 import io
 import json
 import os

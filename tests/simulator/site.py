@@ -1,7 +1,5 @@
 """The stack `site`, whose versions may be bad: the steps that release it, and what a release promises."""
 
-from __future__ import annotations
-
 import copy
 import re
 from typing import TYPE_CHECKING, Any

@@ -3,8 +3,6 @@
 Stacks are called `a` and `b`, also after a rename. `@a` is the host that has the data of `a` at that moment.
 """
 
-from __future__ import annotations
-
 import copy
 import re
 from functools import cache, partial

@@ -3,8 +3,6 @@
 Specs and the entries that the API returns are never changed in place.
 """
 
-from __future__ import annotations
-
 import copy
 import hashlib
 import re

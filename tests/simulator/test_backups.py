@@ -1,7 +1,5 @@
 """Histories with volume backups. The database is on n2, and n1 and n2 keep the backups."""
 
-from __future__ import annotations
-
 import itertools
 
 import pytest

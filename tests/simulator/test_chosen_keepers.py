@@ -1,7 +1,5 @@
 """Backups that nobody has configured. The database is on n2, and the keepers are the manager n1 and that worker."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 
 import pytest

@@ -1,7 +1,5 @@
 """Edits that get in each other's way in one update. Each pair works, or is refused before a host is changed."""
 
-from __future__ import annotations
-
 from unittest.mock import create_autospec
 
 import pytest

@@ -1,7 +1,5 @@
 """A consent to a loss works once, on every workstation."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """The contract of the simulator, on the simulator. tests/lab/test_contract.py runs it on real engines."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any

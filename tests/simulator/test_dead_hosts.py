@@ -1,7 +1,5 @@
 """Hosts that die or are only cut off: fencing, their return, and the advice. The database starts on n2."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.simulator.histories import play

@@ -1,7 +1,5 @@
 """A prune deletes the database's volume on n2, and Swarm starts the database on a new one."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

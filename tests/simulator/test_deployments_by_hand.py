@@ -1,7 +1,5 @@
 """A deployment by hand starts a service without its constraint, while the binding of its volume is out of date."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.simulator.histories import play

@@ -1,7 +1,5 @@
 """Steps that can fail before anything stops, and proof that the invariants notice a missing guard."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from types import SimpleNamespace
 

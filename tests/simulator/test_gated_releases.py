@@ -1,7 +1,5 @@
 """The steps around the gate. The simulator has no proxy, so the gate here only notes what it is asked."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """Each guard of an update in a situation in which nothing else protects the data or the cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 

@@ -1,7 +1,5 @@
 """Histories that have lost or hidden data, and a sample of random ones."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.swarm.membership import join

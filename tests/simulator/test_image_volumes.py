@@ -1,7 +1,5 @@
 """The volumes that an image declares keep their data, although no Compose file names them."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

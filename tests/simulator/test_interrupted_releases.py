@@ -1,7 +1,5 @@
 """No service gets ahead of its migration, and no migration is cut off, also when an update is repeated."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Backups outlast changes of their keepers. The database is on n2, so with the keepers n2 and n3 only n3 has them."""
 
-from __future__ import annotations
-
 import itertools
 import json
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Data that is mounted in less common ways is protected too: pinned, shared, external, or copied by hand."""
 
-from __future__ import annotations
-
 import copy
 
 import pytest

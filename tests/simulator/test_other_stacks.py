@@ -1,7 +1,5 @@
 """A host that leaves says which volumes it keeps, and another stack uses them only with consent."""
 
-from __future__ import annotations
-
 import json
 from functools import partial
 

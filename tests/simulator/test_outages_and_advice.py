@@ -1,7 +1,5 @@
 """Histories in which a preview missed an outage, or the advice led nowhere."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.simulator.histories import play

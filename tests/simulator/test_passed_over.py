@@ -1,7 +1,5 @@
 """No operation waits for a host that Pulumi's engine has passed over."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

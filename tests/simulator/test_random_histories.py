@@ -1,7 +1,5 @@
 """Random histories: always the same in `make test`, and new ones in the long suite."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

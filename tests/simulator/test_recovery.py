@@ -1,7 +1,5 @@
 """Following the advice ends in a green `status`, and the invariants notice when it does not."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.commands.status import report

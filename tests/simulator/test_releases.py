@@ -1,7 +1,5 @@
 """Releases of an application: their order, their scope, and what a failed one leaves."""
 
-from __future__ import annotations
-
 import copy
 from dataclasses import replace
 

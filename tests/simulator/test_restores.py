@@ -1,7 +1,5 @@
 """`metalswarm volume restore`, and the mounts without a backup. The database is on n2."""
 
-from __future__ import annotations
-
 import itertools
 import sys
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Each Docker stack waits only for itself."""
 
-from __future__ import annotations
-
 import copy
 
 import pytest

@@ -1,7 +1,5 @@
 """A host that cannot be asked does not leave with data that nobody has given up."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.volumes.inspecting.unasked import possible_members

@@ -1,7 +1,5 @@
 """No later update replaces a working task with a version that is known to fail."""
 
-from __future__ import annotations
-
 import shutil
 from dataclasses import replace
 

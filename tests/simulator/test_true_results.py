@@ -1,7 +1,5 @@
 """Histories in which an update has hidden rows, cost the quorum, or reported a success that was untrue."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.simulator.histories import play

@@ -1,7 +1,5 @@
 """An application with uploads beside its database."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Stand-ins for the scripts of metalswarm/volumes/stock/copies.py, and for rsync."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from tests.simulator.hosts import ANONYMOUS_LENGTH, DATA, Directory, Host

@@ -1,7 +1,5 @@
 """The watchdog service of the hosts."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from metalswarm.features.watchdog.files import SCRIPT

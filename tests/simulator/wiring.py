@@ -1,7 +1,5 @@
 """The replacement of everything that leaves the process: connections, scripts on hosts, the clock and threads."""
 
-from __future__ import annotations
-
 import json
 import secrets
 import sys

@@ -1,7 +1,5 @@
 """Everything outside the workstation. It can be pickled."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 

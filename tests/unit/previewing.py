@@ -1,7 +1,5 @@
 """A preview without an engine: the real components and providers, asked in the order in which the engine asks them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Any
@@ -30,8 +28,6 @@ from metalswarm.settings.codec import decode
 from metalswarm.settings.spec import Fleet
 from tests.unit.components.registration import Registered, register
 from tests.unit.providers.wire import arriving
-
-__all__ = ["PROVIDERS", "Preview", "preview_of", "registered"]
 
 # In the order of their dependencies.
 PROVIDERS: dict[str, HostResource] = {

@@ -1,7 +1,5 @@
 """A fleet of four hosts, one cluster and one spare, from files as a user writes them."""
 
-from __future__ import annotations
-
 import copy
 from pathlib import Path
 from typing import Any
@@ -10,8 +8,6 @@ import yaml
 
 from metalswarm.settings.load import load_fleet
 from metalswarm.settings.spec import Fleet
-
-__all__ = ["OWNER", "document", "small_fleet", "write_inventory"]
 
 OWNER = "shop/prod"
 _DIGEST = "6d3e2b5c0f0c0e1e1a6f3c0a5b5f8d1e2c3b4a59687766554433221100ffeedd"

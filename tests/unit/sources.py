@@ -1,11 +1,7 @@
 """Syntax trees for the checks that read every module of the project."""
 
-from __future__ import annotations
-
 import ast
 from functools import cache
-
-__all__ = ["parsed"]
 
 
 @cache

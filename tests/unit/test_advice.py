@@ -1,7 +1,5 @@
 """Advice of errors: complete commands, without placeholders, and a warning where one erases a disk."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator

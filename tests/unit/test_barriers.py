@@ -1,7 +1,5 @@
 """Barriers of Consul, the swarm and the container manager end as soon as the hosts that they need have failed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import nullcontext
 from dataclasses import dataclass

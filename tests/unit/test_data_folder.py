@@ -1,7 +1,5 @@
 """The setting `folder`: every process takes the same path, and an update waits until earlier data is there."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """A wait has the whole of its deadline, however long the work took that came before it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
 from dataclasses import replace
@@ -26,7 +24,9 @@ from metalswarm.errors import HostError, HostFault
 from metalswarm.locks import timeout
 from metalswarm.settings.access import BmcAddress, BmcProtocol
 from metalswarm.settings.secrets.credentials import Credentials
-from metalswarm.settings.spec import Artifact, Deadlines, SwarmSpec
+from metalswarm.settings.sections.artifact import Artifact
+from metalswarm.settings.sections.limits import Deadlines
+from metalswarm.settings.sections.swarm import SwarmSpec
 from metalswarm.stackengine import api as controller
 from metalswarm.stackengine import node as deregistration
 from metalswarm.stackengine import node as manager

@@ -1,7 +1,5 @@
 """How an error is spelled for the one who reads it."""
 
-from __future__ import annotations
-
 from metalswarm.errors import BmcError, BmcFault, MetalError
 
 

@@ -1,7 +1,5 @@
 """Files are written whole or not at all. Records that cannot be used are told before a host is contacted."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The mask for secrets."""
 
-from __future__ import annotations
-
 import base64
 import json
 import shlex

@@ -1,7 +1,5 @@
 """Files of the package that `pip install` gets."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sysconfig

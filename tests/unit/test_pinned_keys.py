@@ -1,7 +1,5 @@
 """Commands require the host key that an update has pinned, although the inventory has none."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

@@ -1,13 +1,12 @@
 """Places taken and given back by threads at once: never more of a pool than its limit, and all of them get through."""
 
-from __future__ import annotations
-
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from metalswarm.cluster.rollout_state.slots import Group, RolloutSlots, Slot, WaveStopped
+from metalswarm.cluster.rollout_state.plan import Group, Slot
+from metalswarm.cluster.rollout_state.slots import RolloutSlots, WaveStopped
 from metalswarm.errors import Cancelled, ClusterError
 from metalswarm.wait import Pending, Run, wait_until
 

@@ -1,14 +1,12 @@
 """No output has a planted secret. `tests/engine/test_secrets_everywhere.py` searches the engine's output and state."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest
 
+from metalswarm.cluster.verdict import Check
 from metalswarm.commands.report.facts import page_of
 from metalswarm.commands.report.page import render_page
-from metalswarm.commands.status.report import Check
 from metalswarm.compose.stacks import read_sources
 from metalswarm.context import Context
 from metalswarm.logs.debug_log import logged

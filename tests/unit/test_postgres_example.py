@@ -1,7 +1,5 @@
 """The rules by which a replica of `examples/postgres` judges itself."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """The secrets and stack files of each release are read as they were."""
 
-from __future__ import annotations
-
 import base64
 import shutil
 from operator import methodcaller

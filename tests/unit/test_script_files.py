@@ -1,7 +1,5 @@
 """Scripts that are put together from files."""
 
-from __future__ import annotations
-
 import subprocess
 
 import pytest

@@ -1,7 +1,5 @@
 """Long shell scripts are files, where ShellCheck sees them."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator

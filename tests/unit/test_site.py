@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 
@@ -9,7 +7,9 @@ from metalswarm.context import Context
 from metalswarm.errors import MetalError
 from metalswarm.settings.access import Access
 from metalswarm.settings.secrets.credentials import Credentials
-from metalswarm.settings.spec import Deadlines, DockerSpec, Fleet, HostFacts, Limits, ReadyFloors
+from metalswarm.settings.sections.docker import DockerSpec
+from metalswarm.settings.sections.limits import Deadlines, Limits
+from metalswarm.settings.spec import Fleet, HostFacts, ReadyFloors
 from metalswarm.wait import Run
 
 ACCESS = Access("n1", "192.0.2.1", 22, "root", "default", False)

@@ -1,7 +1,5 @@
 """Log of an update, written and read back."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """What a wait tells while it lasts."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import pickle
@@ -11,7 +9,7 @@ from dataclasses import dataclass, field
 import pytest
 
 from metalswarm.errors import HostError, HostFault, MetalError
-from metalswarm.settings.spec import Deadlines
+from metalswarm.settings.sections.limits import Deadlines
 from metalswarm.wait import Limit, Pending, Run, wait_until
 
 

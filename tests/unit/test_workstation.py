@@ -1,7 +1,5 @@
 """Workstations other than Linux, as far as Linux can show them."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

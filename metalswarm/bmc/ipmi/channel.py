@@ -1,21 +1,8 @@
 """LAN channel of a BMC: login capabilities and MAC address (IPMI 2.0 sections 22.13, 22.15, 23.2)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from metalswarm.bmc.rmcp.packets import Request
-
-__all__ = [
-    "GET_AUTH_CAPABILITIES",
-    "GET_MAC",
-    "PIECE_BYTES",
-    "AuthCapabilities",
-    "decode_auth_capabilities",
-    "decode_mac",
-    "get_cipher_suites",
-    "parse_cipher_suites",
-]
 
 _THIS_CHANNEL = 0x0E
 _ADMINISTRATOR = 4

@@ -1,7 +1,5 @@
 """BMC over IPMI."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from functools import cached_property
@@ -16,7 +14,6 @@ from metalswarm.bmc.ipmi.commands import (
     GET_DEVICE_ID_BYTES,
     NO_COMMAND,
     NOT_NOW,
-    ChassisControl,
     DeviceId,
     chassis_control,
     decode_device_id,
@@ -27,7 +24,7 @@ from metalswarm.bmc.ipmi.commands import (
 )
 from metalswarm.bmc.ipmi.connection import IpmiConnection
 from metalswarm.bmc.ipmi.mailbox import read_mailbox, write_mailbox
-from metalswarm.bmc.power import RETRY, Outcome, switch_cycle, switch_off, switch_on
+from metalswarm.bmc.power import RETRY, ChassisControl, Outcome, switch_cycle, switch_off, switch_on
 from metalswarm.bmc.quirks import Device, Treatment, manufacturer_name, treatment_of
 from metalswarm.bmc.rmcp.packets import Request
 from metalswarm.errors import BmcError, BmcFault
@@ -35,8 +32,6 @@ from metalswarm.settings.spec import PowerRestore
 
 if TYPE_CHECKING:
     from metalswarm.bmc.ipmi.health import Sensors
-
-__all__ = ["IpmiBmc", "decode_restore", "decode_supported", "read_restore", "set_restore", "set_restore_request"]
 
 
 _SET_POLICY = 0x06

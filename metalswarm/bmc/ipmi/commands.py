@@ -1,7 +1,5 @@
 """IPMI commands for chassis, boot device and identity (IPMI 2.0 chapters 20 and 28)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from uuid import RFC_4122, UUID
 
@@ -13,36 +11,6 @@ from metalswarm.bmc.rmcp.packets import Reply, Request
 from metalswarm.errors import BUSY_CODES, BmcFault
 from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.values.identifiers import own_uuid
-
-__all__ = [
-    "BUSY",
-    "GET_BOOT_FLAGS",
-    "GET_BOOT_FLAGS_BYTES",
-    "GET_CHASSIS_STATUS",
-    "GET_DEVICE_ID",
-    "GET_DEVICE_ID_BYTES",
-    "GET_SYSTEM_GUID",
-    "GET_VALID_BIT_CLEARING",
-    "NOT_NOW",
-    "NO_COMMAND",
-    "ChassisControl",
-    "DeviceId",
-    "chassis_control",
-    "decode_boot_flags",
-    "decode_device_id",
-    "decode_power",
-    "describe",
-    "encode_boot_flags",
-    "keeps_boot_flags",
-    "last_boot_mode",
-    "likely_uuid",
-    "preparations",
-    "readings",
-    "require",
-    "set_boot_flags",
-    "spell_guid",
-]
-
 
 GET_CHASSIS_STATUS = Request(0x00, 0x01)
 

@@ -1,7 +1,5 @@
 """IPMI requests to one BMC. Opens a new session if the BMC restarts and forgets the old one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Set
 from typing import Protocol
 
@@ -14,9 +12,6 @@ from metalswarm.bmc.rmcp.udp import Unreachable
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress
 from metalswarm.wait import Deadline, Limit, Progress
-
-__all__ = ["IpmiConnection", "IpmiSession"]
-
 
 # Seconds without an answer until a new session is opened: the BMC may have forgotten the old one.
 _STALE = 5.0

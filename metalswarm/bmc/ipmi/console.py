@@ -1,7 +1,5 @@
 """Serial console over IPMI (SOL) with pyghmi, in a process of its own for the reasons in `pyghmi_session.py`."""
 
-from __future__ import annotations
-
 import json
 import os
 import select
@@ -19,8 +17,6 @@ from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Deadline
-
-__all__ = ["SerialConsole", "open_console"]
 
 # With -P, the worker's directory is not searched for modules: it has a pyghmi.py.
 _COMMAND = (sys.executable, "-P", str(Path(__file__).with_name("console_worker.py")))

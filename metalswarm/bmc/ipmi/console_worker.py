@@ -4,8 +4,6 @@ Its first line of input is a JSON object with the BMC and the credentials; all f
 JSON object per line: `open`, then `data` for each output, and at last `error`. This file imports nothing of Metalswarm.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import select

@@ -3,8 +3,6 @@
 An area with a wrong checksum counts as missing. A damaged serial number could identify the wrong machine.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
@@ -15,8 +13,6 @@ from pyghmi.ipmi.fru import FRU
 from metalswarm.bmc.ipmi.connection import IpmiConnection
 from metalswarm.bmc.ipmi.pyghmi import SessionCommand
 from metalswarm.settings.values.identifiers import own_serial
-
-__all__ = ["Fru", "own_serial", "parse_fru", "read_fru"]
 
 _HEADER_BYTES = 8
 _UNIT = 8

@@ -1,7 +1,5 @@
 """Sensors and event log over IPMI (IPMI 2.0, chapters 31 to 35), decoded by pyghmi."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -22,8 +20,6 @@ from metalswarm.bmc.ipmi.connection import IpmiConnection
 from metalswarm.bmc.ipmi.pyghmi import SessionCommand
 from metalswarm.bmc.rmcp.packets import Request
 from metalswarm.errors import BmcFault
-
-__all__ = ["Sensors"]
 
 _STORAGE, _SENSOR = 0x0A, 0x04
 _SDR_INFO, _SEL_INFO, _SEL_ENTRY, _READING = 0x20, 0x40, 0x43, 0x2D

@@ -1,11 +1,7 @@
 """Boot initiator mailbox: 16 bytes that the machine reads from inside (IPMI 2.0, table 28-14, parameter 7)."""
 
-from __future__ import annotations
-
 from metalswarm.bmc.ipmi.connection import IpmiConnection
 from metalswarm.bmc.rmcp.packets import Request
-
-__all__ = ["read_mailbox", "write_mailbox"]
 
 _SET_OPTIONS, _GET_OPTIONS = 0x08, 0x09
 _MAILBOX = 7

@@ -1,7 +1,5 @@
 """pyghmi's decoders on Metalswarm's own IPMI session."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 
@@ -11,9 +9,6 @@ from pyghmi.ipmi.private.util import get_ipmi_error
 
 from metalswarm.bmc.ipmi.connection import IpmiConnection
 from metalswarm.bmc.rmcp.packets import Request
-
-__all__ = ["SessionCommand"]
-
 
 _READ_FRU = (0x0A, 0x11)
 _TOO_LONG = 0xC8

@@ -4,8 +4,6 @@ pyghmi has global state, can deadlock in threads and has no limit for a login. S
 which is killed at the deadline.
 """
 
-from __future__ import annotations
-
 import json
 import select
 import subprocess
@@ -24,8 +22,6 @@ from metalswarm.logs.debug_log import logged
 from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Deadline
-
-__all__ = ["PyghmiSession"]
 
 # With -P, the worker's directory is not searched for modules: it has a pyghmi.py.
 _COMMAND = (sys.executable, "-P", str(Path(__file__).with_name("pyghmi_worker.py")))

@@ -3,8 +3,6 @@
 The first line has the BMC and the credentials, each further one a request. This file imports nothing of Metalswarm.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import select

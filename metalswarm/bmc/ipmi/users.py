@@ -1,7 +1,5 @@
 """BMC users and their passwords over IPMI (IPMI 2.0 sections 22.27 to 22.30)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
@@ -17,22 +15,6 @@ from metalswarm.errors import BmcFault
 from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Deadline
-
-__all__ = [
-    "FIRST_USER",
-    "GET_USER_ACCESS",
-    "LONGEST_PASSWORD",
-    "MOST_USERS",
-    "TEST_FAILED",
-    "IpmiAccount",
-    "IpmiPasswordLogin",
-    "decode_user_count",
-    "decode_user_name",
-    "get_user_name",
-    "set_password",
-    "test_password",
-]
-
 
 LONGEST_PASSWORD = 20
 FIRST_USER = 1

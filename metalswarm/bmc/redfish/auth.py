@@ -1,34 +1,18 @@
 """Authentication for Redfish: Basic for the first requests, then a session."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from typing import Any
 from urllib.parse import urljoin, urlsplit
 
 from metalswarm.bmc.errors import Unlicensed, advice, failure
-from metalswarm.bmc.redfish.http import Answer, CertificateRefused, Garbled, Hangup, Http, Silence, is_path, is_sendable
+from metalswarm.bmc.redfish.http import Answer, Garbled, Hangup, Http, Silence, is_path, is_sendable
+from metalswarm.bmc.redfish.tls import CertificateRefused
 from metalswarm.bmc.rmcp.udp import Unreachable
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Deadline, Run
-
-__all__ = [
-    "MUST_CHANGE",
-    "SESSIONS",
-    "SLOT_MESSAGES",
-    "Authorization",
-    "LoginLater",
-    "argument_of",
-    "describe",
-    "names_any",
-    "needs_license",
-    "refusal",
-    "session_path",
-]
-
 
 MUST_CHANGE = frozenset({"PasswordChangeRequired"})
 """Message keys of the Base registry for "change the password before anything else"."""

@@ -1,7 +1,5 @@
 """BIOS attributes of a system (DSP0268, Bios) and their pending values (DSP0266, "Settings resource")."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import cached_property
 from typing import Any
@@ -15,8 +13,6 @@ from metalswarm.bmc.redfish.connection import RedfishConnection, patch
 from metalswarm.bmc.redfish.http import Answer
 from metalswarm.bmc.redfish.systems import link_to
 from metalswarm.errors import BUSY_CODES, BmcError, BmcFault
-
-__all__ = ["RedfishBios"]
 
 _SETTINGS, _ON_RESET = "@Redfish.Settings", "OnReset"
 _NAME = "pending BIOS settings"

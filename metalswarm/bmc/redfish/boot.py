@@ -1,7 +1,5 @@
 """Boot override of a ComputerSystem (DSP0268, `Boot`)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Protocol
@@ -14,16 +12,6 @@ from metalswarm.bmc.redfish.changes import store
 from metalswarm.bmc.redfish.connection import RedfishConnection, patch
 from metalswarm.bmc.redfish.http import Answer
 from metalswarm.errors import BmcError, BmcFault, Cancelled
-
-__all__ = [
-    "Override",
-    "decode_override",
-    "encode_override",
-    "fits",
-    "refused_target",
-    "set_override",
-]
-
 
 _TARGETS = {
     BootTarget.PXE: "Pxe",

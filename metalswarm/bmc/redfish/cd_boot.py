@@ -1,7 +1,5 @@
 """Boot from the virtual CD: by the standard's override, or by attributes of the manager where `Cd` is a real drive."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, Protocol
@@ -13,8 +11,6 @@ from metalswarm.bmc.redfish.boot import encode_override, refused_target
 from metalswarm.bmc.redfish.changes import etag_of, store
 from metalswarm.bmc.redfish.connection import RedfishConnection, patch
 from metalswarm.errors import BmcError, BmcFault
-
-__all__ = ["AttributeBoot", "OverrideBoot"]
 
 _FIRST, _ONCE = "ServerBoot.1.FirstBootDevice", "ServerBoot.1.BootOnce"
 _VIRTUAL_CD, _NORMAL = "VCD-DVD", "Normal"

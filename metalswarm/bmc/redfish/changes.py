@@ -1,16 +1,11 @@
 """Changes of a BMC's settings that are read back."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from metalswarm.bmc.redfish.auth import describe
 from metalswarm.bmc.redfish.connection import RedfishConnection
 from metalswarm.bmc.redfish.http import Answer, is_sendable
 from metalswarm.wait import Pending, wait_until
-
-__all__ = ["etag_of", "store"]
-
 
 _ATTEMPTS = 3
 _OUTDATED = (412, 428)  # the resource was changed by somebody else meanwhile

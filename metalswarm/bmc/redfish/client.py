@@ -1,7 +1,5 @@
 """BMC over Redfish."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
@@ -47,9 +45,6 @@ from metalswarm.bmc.redfish.systems import device_of, find_system, link_to, memb
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.spec import PowerRestore
 from metalswarm.settings.values.identifiers import own_serial, own_uuid
-
-__all__ = ["RedfishBmc", "Service", "decode_power_state", "offered_resets", "reset_action", "reset_type"]
-
 
 _STATES: dict[str, Power | Between] = {
     "On": Power.ON,

@@ -1,7 +1,5 @@
 """Redfish requests to one BMC, with retries until the deadline."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
@@ -11,16 +9,13 @@ from typing import Any, Protocol
 from metalswarm.bmc.errors import failure, more_time
 from metalswarm.bmc.limits import RateLimit
 from metalswarm.bmc.redfish.auth import SESSIONS, Authorization, LoginLater, describe, names_any, refusal
-from metalswarm.bmc.redfish.http import Answer, CertificateRefused, Garbled, Hangup, Http, Silence, is_path
-from metalswarm.bmc.redfish.tls import CipherRefused
+from metalswarm.bmc.redfish.http import Answer, Garbled, Hangup, Http, Silence, is_path
+from metalswarm.bmc.redfish.tls import CertificateRefused, CipherRefused
 from metalswarm.bmc.rmcp.udp import Unreachable
 from metalswarm.errors import BUSY_CODES, BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Deadline, Progress, Run
-
-__all__ = ["ROOT", "Asks", "RedfishConnection", "patch", "untrusted"]
-
 
 ROOT = "/redfish/v1/"
 _PAUSE = 1.0  # seconds before a request to a busy or restarting BMC is repeated

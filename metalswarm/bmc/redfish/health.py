@@ -1,7 +1,5 @@
 """Health, failing parts and event log of a system (DSP0268: `Status`, LogService, LogEntry)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 from typing import Any
@@ -10,8 +8,6 @@ from metalswarm.bmc.interface import Event, Health, Part, printable, worst
 from metalswarm.bmc.redfish.connection import RedfishConnection
 from metalswarm.bmc.redfish.http import Answer
 from metalswarm.bmc.redfish.systems import link_to, member_paths, members_of, next_page
-
-__all__ = ["decode_health", "failing_parts", "read_events"]
 
 _HEALTH = {"OK": Health.OK, "Warning": Health.WARNING, "Critical": Health.CRITICAL}
 _FAILING = (Health.WARNING, Health.CRITICAL)

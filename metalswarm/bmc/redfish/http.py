@@ -1,7 +1,5 @@
 """HTTP/1.1 client for one BMC: one request at a time, no redirects, no retries, a limited answer size."""
 
-from __future__ import annotations
-
 import errno
 import json
 import os
@@ -26,21 +24,6 @@ from metalswarm.bmc.rmcp.udp import Endpoint, Route, Unreachable
 from metalswarm.errors import Cancelled
 from metalswarm.logs.debug_log import logged
 from metalswarm.wait import Deadline
-
-__all__ = [
-    "Answer",
-    "CertificateRefused",
-    "Garbled",
-    "Hangup",
-    "Http",
-    "Silence",
-    "Trust",
-    "Wire",
-    "fingerprint_of",
-    "is_path",
-    "is_sendable",
-]
-
 
 _SLICE = 0.2  # seconds between two checks for a cancelled run
 

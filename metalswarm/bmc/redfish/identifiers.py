@@ -1,7 +1,5 @@
 """Serial number, UUID and MACs of a system (DSP0268: ComputerSystem, EthernetInterface)."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import islice
@@ -10,8 +8,6 @@ from uuid import UUID
 
 from metalswarm.bmc.redfish.systems import Reads, link_to, member_paths
 from metalswarm.settings.values.identifiers import own_uuid
-
-__all__ = ["host_macs", "macs_of", "read_cards", "text_of", "uuid_of"]
 
 _MOST_CARDS = 32
 _MAC = re.compile(r"([0-9a-f]{2}:){5}[0-9a-f]{2}")

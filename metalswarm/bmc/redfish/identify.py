@@ -1,7 +1,5 @@
 """Identify LED of a system or its chassis (DSP0268: ComputerSystem, Chassis)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 
@@ -10,8 +8,6 @@ from metalswarm.bmc.redfish.connection import RedfishConnection, patch
 from metalswarm.bmc.redfish.http import is_sendable
 from metalswarm.bmc.redfish.systems import link_to
 from metalswarm.errors import BmcFault
-
-__all__ = ["set_identify"]
 
 _ACTIVE, _LED = "LocationIndicatorActive", "IndicatorLED"
 _BY_HAND = "switch the LED on the BMC's web page {page}"

@@ -1,7 +1,5 @@
 """Virtual CD drives of a system (DSP0268, `VirtualMedia`)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
@@ -17,8 +15,6 @@ from metalswarm.bmc.redfish.http import Answer
 from metalswarm.bmc.redfish.systems import link_to, member_paths
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.wait import Pending, wait_until
-
-__all__ = ["RedfishMedia"]
 
 _INSERT, _EJECT = "InsertMedia", "EjectMedia"
 _ATTEMPTS = 6  # of a request that the BMC refuses for the moment

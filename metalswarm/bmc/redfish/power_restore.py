@@ -1,7 +1,5 @@
 """Power restore policy (DSP0268, `PowerRestorePolicy` of a ComputerSystem)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, Protocol
 
@@ -11,9 +9,6 @@ from metalswarm.bmc.redfish.changes import store
 from metalswarm.bmc.redfish.connection import RedfishConnection, patch
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.spec import PowerRestore
-
-__all__ = ["POLICY", "decode_policy", "read_restore", "set_restore"]
-
 
 POLICY = "PowerRestorePolicy"
 

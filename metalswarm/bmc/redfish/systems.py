@@ -1,7 +1,5 @@
 """Search for a host's system on a BMC: by `bmc.system`, else by serial number or UUID."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -14,9 +12,6 @@ from metalswarm.bmc.redfish.http import Answer
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.values.identifiers import same_serial, same_uuid
-
-__all__ = ["device_of", "find_system", "link_to", "member_paths", "members_of", "next_page", "same_uuid", "systems_of"]
-
 
 _MOST_PAGES = 20
 # Characters of a valid path. Others would start a query, a fragment, or another server's name.

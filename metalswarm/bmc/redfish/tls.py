@@ -1,23 +1,10 @@
 """TLS with BMCs: trust in a certificate, and ciphers of old firmware."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import ssl
 from dataclasses import dataclass
 from pathlib import Path
-
-__all__ = [
-    "AnyCertificate",
-    "CertificateRefused",
-    "CipherRefused",
-    "Trust",
-    "fingerprint_of",
-    "refuses_ciphers",
-    "unverified",
-]
-
 
 _PREFIX = "sha256:"
 

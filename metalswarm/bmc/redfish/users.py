@@ -1,7 +1,5 @@
 """BMC users and their passwords over Redfish (DSP0266, sessions; DSP0268, ManagerAccount)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
@@ -21,16 +19,14 @@ from metalswarm.bmc.redfish.auth import (
     session_path,
 )
 from metalswarm.bmc.redfish.connection import ROOT, patch, untrusted
-from metalswarm.bmc.redfish.http import Answer, CertificateRefused, Garbled, Hangup, Http, Silence, is_sendable
+from metalswarm.bmc.redfish.http import Answer, Garbled, Hangup, Http, Silence, is_sendable
 from metalswarm.bmc.redfish.systems import link_to, member_paths
+from metalswarm.bmc.redfish.tls import CertificateRefused
 from metalswarm.bmc.rmcp.udp import Unreachable
 from metalswarm.errors import BmcFault
 from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Deadline, Run
-
-__all__ = ["RedfishAccount", "RedfishPasswordLogin"]
-
 
 _ANSWER = 15.0
 _LOGOUT = 3.0

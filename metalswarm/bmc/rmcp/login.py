@@ -1,7 +1,5 @@
 """RMCP+ login: Open Session and RAKP messages 1 to 4. A failed attempt leaves no session on the BMC."""
 
-from __future__ import annotations
-
 import hmac
 import struct
 from collections.abc import Callable, Iterator
@@ -21,29 +19,6 @@ from metalswarm.bmc.rmcp.packets import (
 )
 from metalswarm.bmc.rmcp.udp import UdpWire, Unreachable
 from metalswarm.wait import Deadline
-
-__all__ = [
-    "NAME_BYTES",
-    "PASSWORD_BYTES",
-    "RANDOM_BYTES",
-    "Exchange",
-    "Handshake",
-    "LoginRefused",
-    "NoAnswer",
-    "Privilege",
-    "Status",
-    "close_session",
-    "open_request",
-    "parse_open_response",
-    "parse_rakp2",
-    "parse_rakp4",
-    "rakp1",
-    "rakp3",
-    "rakp3_refusal",
-    "resend_times",
-    "status_of",
-]
-
 
 NAME_BYTES = 16
 PASSWORD_BYTES = 20

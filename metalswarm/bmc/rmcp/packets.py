@@ -1,7 +1,5 @@
 """Encoding of RMCP+ datagrams (IPMI 2.0 sections 13.1 to 13.8 and 13.29). No I/O."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import struct
@@ -9,29 +7,6 @@ from dataclasses import dataclass, field
 from enum import IntEnum
 
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
-
-__all__ = [
-    "SUITES",
-    "SUITE_3",
-    "SUITE_17",
-    "CipherSuite",
-    "FrameRejected",
-    "Payload",
-    "Pong",
-    "Reply",
-    "Request",
-    "SessionKeys",
-    "decode_login",
-    "decode_pong",
-    "decode_reply",
-    "decode_sessionless",
-    "encode_login",
-    "encode_ping",
-    "encode_request",
-    "encode_sessionless",
-    "seal",
-    "unseal",
-]
 
 
 @dataclass(frozen=True)

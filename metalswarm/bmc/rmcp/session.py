@@ -1,7 +1,5 @@
 """RMCP+ session: login, requests, close. Used by one thread at a time."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -28,9 +26,6 @@ from metalswarm.logs.debug_log import logged
 from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Deadline
-
-__all__ = ["FormerSession", "NoReply", "Session", "check_lengths", "refusal"]
-
 
 _FAULTS: dict[int, tuple[BmcFault, str]] = {
     Status.NO_RESOURCES: (BmcFault.NO_SLOT, "has no free session"),

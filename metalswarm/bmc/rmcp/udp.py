@@ -1,7 +1,5 @@
 """Connected UDP socket. It reports a closed port at once and drops datagrams of other senders."""
 
-from __future__ import annotations
-
 import select
 import socket
 from collections.abc import Iterator
@@ -11,9 +9,6 @@ from typing import Protocol
 
 from metalswarm.errors import Cancelled
 from metalswarm.wait import Deadline, Run
-
-__all__ = ["Endpoint", "Relayed", "Route", "UdpWire", "Unreachable", "resolve"]
-
 
 _LARGEST = 1024
 _SLICE = 0.2  # seconds between two checks for a cancelled run

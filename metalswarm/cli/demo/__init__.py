@@ -1,7 +1,5 @@
 """Command `metalswarm demo`: six virtual servers, from powered off to a running swarm, by the real Pulumi engine."""
 
-from __future__ import annotations
-
 from metalswarm.cli.demo.command import app
 
 __all__ = ["app"]

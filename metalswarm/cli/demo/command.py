@@ -1,7 +1,5 @@
 """Commands `metalswarm demo up` and `down`."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex
@@ -21,8 +19,6 @@ from metalswarm.cli.demo.environment import CHECKOUT, Demo
 from metalswarm.project.locks import left_locks
 from metalswarm.project.process import run
 from metalswarm.wait import Run
-
-__all__ = ["app"]
 
 _AGAIN = "fix the error and run `make demo` again; it resumes"
 

@@ -1,7 +1,5 @@
 """Files and environment of the demo's own Pulumi, in one private folder."""
 
-from __future__ import annotations
-
 import base64
 import os
 import secrets
@@ -19,8 +17,6 @@ from lab.spec import LabSpec
 from metalswarm.paths import is_dir, path_exists
 from metalswarm.settings.data_folder import DataFolder
 from metalswarm.settings.secrets.credentials import SEED_BYTES
-
-__all__ = ["Demo"]
 
 CHECKOUT = Path(__file__).resolve().parents[3]
 

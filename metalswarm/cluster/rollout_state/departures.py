@@ -1,7 +1,5 @@
 """Hosts that leave a swarm in this run."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager

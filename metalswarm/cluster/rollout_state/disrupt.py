@@ -1,7 +1,5 @@
 """The function that lower layers call before they interrupt a host."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 

@@ -1,7 +1,5 @@
 """Rules of a rollout: the order of the hosts, and whether one may be taken out of service now. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property

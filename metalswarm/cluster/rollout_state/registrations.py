@@ -5,8 +5,6 @@ failed. After a violated plan or policy, the engine (3.259) starts no operation 
 waits for the running operations. These must not wait for such hosts in turn.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from contextlib import suppress

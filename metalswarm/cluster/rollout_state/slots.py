@@ -1,7 +1,5 @@
 """Rollout slots: which hosts are out of service, and which have failed in this run. `plan.py` has the rules."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections import Counter
@@ -10,26 +8,12 @@ from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, field, replace
 from functools import partial
 
-from metalswarm.cluster.rollout_state.plan import Go, Group, Neighbours, Slot, Stop, decide_slot, plan_waves, slot_of
+from metalswarm.cluster.rollout_state.plan import Neighbours, Slot, Stop, decide_slot
 from metalswarm.cluster.rollout_state.registrations import Registrations, RegistrationsFile
 from metalswarm.cluster.rollout_state.trials import Layer, Trials
 from metalswarm.cluster.verdict import Wait
 from metalswarm.errors import ClusterError
 from metalswarm.wait import Pending
-
-__all__ = [
-    "FailedHosts",
-    "Go",
-    "Group",
-    "Neighbours",
-    "RolloutSlots",
-    "Slot",
-    "Stop",
-    "WaveStopped",
-    "decide_slot",
-    "plan_waves",
-    "slot_of",
-]
 
 
 class WaveStopped(ClusterError):

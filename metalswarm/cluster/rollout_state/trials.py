@@ -1,14 +1,10 @@
 """Trials of changes: one host gets a change alone, and the others follow after it has passed its health check."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Collection
 from enum import StrEnum
 from pathlib import Path
 from typing import NamedTuple
-
-__all__ = ["Edit", "Layer", "Mark", "Trials"]
 
 
 class Layer(StrEnum):

@@ -1,7 +1,5 @@
 """Observation of a running swarm through one of its managers and of each of its hosts. Changes nothing."""
 
-from __future__ import annotations
-
 import ipaddress
 import json
 import re
@@ -41,19 +39,6 @@ from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
 from metalswarm.swarm.state import Node, SwarmState, observe_local, observe_view
 from metalswarm.volumes.backups.backup_paths import SCRIPT as BACKUP_SCRIPT
 from metalswarm.wait import LOOK_SECONDS
-
-__all__ = [
-    "ClusterState",
-    "ConsulState",
-    "ContainerManagerState",
-    "EngineState",
-    "HostState",
-    "NodeState",
-    "SwarmState",
-    "observe_swarm",
-    "see_consul",
-    "see_host",
-]
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,5 @@
 """Swarms that cannot be taken over as they are."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 
@@ -9,8 +7,6 @@ from metalswarm.commands.adopt.observe import HostState
 from metalswarm.errors import PlanRefused
 from metalswarm.host.marker import MarkerState
 from metalswarm.settings.values.fields import is_name
-
-__all__ = ["refuse_foreign", "refuse_names", "refuse_other_cluster"]
 
 
 def refuse_foreign(hosts: Sequence[HostState], owner: str) -> None:

@@ -1,7 +1,5 @@
 """Comments and messages that `metalswarm adopt` writes."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 from pathlib import Path
@@ -9,9 +7,7 @@ from pathlib import Path
 from metalswarm.commands.adopt.observe import ClusterState
 from metalswarm.commands.adopt.settings import Adopted
 from metalswarm.settings.secrets.credentials import setup_commands
-from metalswarm.ssh.connection import fingerprint
-
-__all__ = ["remarks", "report_text"]
+from metalswarm.ssh.host_key import fingerprint
 
 
 def remarks(found: Adopted) -> list[str]:

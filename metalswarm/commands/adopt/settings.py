@@ -1,7 +1,5 @@
 """Settings for a running swarm, made from its observed state."""
 
-from __future__ import annotations
-
 import shlex
 from collections import Counter
 from collections.abc import Mapping, Sequence
@@ -19,21 +17,10 @@ from metalswarm.settings.codec import encode
 from metalswarm.settings.reading.unapplied import UNKNOWN
 from metalswarm.settings.secrets.seeds import split_number
 from metalswarm.settings.sections.consul_release import BUILT_IN
-from metalswarm.settings.spec import DockerSpec, HostFacts, SwarmSpec
+from metalswarm.settings.sections.docker import DockerSpec
+from metalswarm.settings.sections.swarm import SwarmSpec
+from metalswarm.settings.spec import HostFacts
 from metalswarm.settings.values.identifiers import serial_key, uuid_key
-
-__all__ = [
-    "AdoptOptions",
-    "Adopted",
-    "adopted",
-    "consul_part",
-    "docker_part",
-    "inventory_of",
-    "manager_part",
-    "pools_part",
-    "swarm_part",
-]
-
 
 # Keys of daemon.json that may contain a login. They are not copied into the settings.
 _PRIVATE = ("log-opts", "proxies", "http-proxy", "https-proxy", "cluster-store-opts", "runtimes")

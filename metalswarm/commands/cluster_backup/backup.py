@@ -1,7 +1,5 @@
 """Backups of a cluster, on request or before a change that risks its control plane."""
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import io
@@ -40,31 +38,6 @@ from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.membership.nodes import rewrite
 from metalswarm.swarm.state import View
 from metalswarm.wait import Deadline, wait_until
-
-__all__ = [
-    "LARGEST",
-    "BackupKind",
-    "BackupResult",
-    "Label",
-    "back_up",
-    "back_up_at_risk",
-    "back_up_destroyed",
-    "backup_folder",
-    "check_snapshot",
-    "copy_raft",
-    "put_raft",
-    "put_snapshot",
-    "raft_age",
-    "read_label",
-    "read_member",
-    "seal",
-    "split_swarm",
-    "take_snapshot",
-    "unseal",
-    "write_backup",
-    "write_through",
-]
-
 
 _MEMBERS = ("meta.json", "state.bin")
 # The whole store is copied through SSH.

@@ -3,8 +3,6 @@
 An old Consul server that boots joins the restored one as a voter. The cluster loses its quorum when it is erased.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection
 from dataclasses import dataclass
@@ -12,8 +10,6 @@ from dataclasses import dataclass
 from metalswarm.advice import by_bmc
 from metalswarm.commands.cluster_backup.backup import BackupKind, read_member, split_swarm
 from metalswarm.errors import PlanRefused
-
-__all__ = ["FormerVoter", "decide_former", "voter_addresses"]
 
 
 def voter_addresses(kind: BackupKind, content: bytes) -> frozenset[str]:

@@ -5,8 +5,6 @@ file first. The manager encrypts it again when it leads. Source of the format: s
 manager/deks.go and api/types.proto (MaybeEncryptedRecord).
 """
 
-from __future__ import annotations
-
 import base64
 import re
 
@@ -15,8 +13,6 @@ from nacl.exceptions import CryptoError
 from nacl.secret import SecretBox
 
 from metalswarm.errors import PlanRefused
-
-__all__ = ["KEY_FILE", "decrypt_key", "is_encrypted"]
 
 KEY_FILE = "certificates/swarm-node.key"
 """Path in the swarm's directory."""

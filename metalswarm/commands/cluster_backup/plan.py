@@ -1,7 +1,5 @@
 """The plan that recovers a cluster without quorum from its remaining hosts."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
@@ -10,15 +8,6 @@ from metalswarm.cluster.quorum import majority
 from metalswarm.cluster.verdict import Refuse
 from metalswarm.errors import PlanRefused
 from metalswarm.local.manual import manual
-
-__all__ = [
-    "Recovery",
-    "RecoveryState",
-    "Voter",
-    "decide_recovery",
-    "edits_after",
-    "refuse_second_swarm",
-]
 
 
 @dataclass(frozen=True)

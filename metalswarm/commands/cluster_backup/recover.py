@@ -1,7 +1,5 @@
 """Recovery of a cluster that has lost its quorum for good, and restore of backups."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -50,22 +48,6 @@ from metalswarm.swarm.supervision.maintain import revoke_restored_tokens
 from metalswarm.volumes.inspecting.unasked import possible_members
 from metalswarm.volumes.records.record import Record
 from metalswarm.wait import Deadline, Pending, wait_until
-
-__all__ = [
-    "RecoveryResult",
-    "force_new",
-    "node_spec",
-    "observe_recovery",
-    "open_backup",
-    "recover",
-    "refuse_living_swarm",
-    "rejoin",
-    "restore_consul",
-    "restore_swarm",
-    "shrink_consul",
-    "shrink_swarm",
-]
-
 
 _PEERS = f"{paths.DATA}/raft/peers.json"
 _RPC_PORT = 8300

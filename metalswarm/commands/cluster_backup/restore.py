@@ -1,7 +1,5 @@
 """The restore of a cluster: choice of its backups, the checks before the first change, and the order of the steps."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -20,8 +18,6 @@ from metalswarm.settings.spec import HostFacts
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.contents import is_empty
 from metalswarm.swarm.managers import ReachableManagers
-
-__all__ = ["Backup", "Restore", "newest_backups", "plan_restore", "restore"]
 
 _LOOK_SECONDS = 15.0
 

@@ -1,7 +1,5 @@
 """A command in a container, as a shell line for its host."""
 
-from __future__ import annotations
-
 import secrets
 import shlex
 from collections.abc import Mapping, Sequence

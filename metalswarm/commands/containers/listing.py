@@ -1,7 +1,5 @@
 """The services of a swarm and their containers, found by the names that a user types."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """The output of containers. It is read from their hosts, because `docker service logs` can wait for a dead one."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass

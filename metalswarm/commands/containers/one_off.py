@@ -1,7 +1,5 @@
 """Start and removal of the temporary service of `metalswarm run`."""
 
-from __future__ import annotations
-
 import json
 import secrets
 from collections.abc import Iterator

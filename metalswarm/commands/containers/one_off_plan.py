@@ -4,8 +4,6 @@ Swarm starts a task before anybody can attach to it, and cannot close its input.
 command runs in it by `docker exec`. It waits in the host's own bash, because an image need not have a shell.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Mapping, Sequence

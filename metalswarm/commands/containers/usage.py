@@ -1,7 +1,5 @@
 """CPU and memory of containers, from the engines of their hosts."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 

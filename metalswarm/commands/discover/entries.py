@@ -1,7 +1,5 @@
 """Inventory entries for new machines. No I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable
 from hashlib import sha256
@@ -10,9 +8,6 @@ from ipaddress import IPv6Address, ip_address, ip_network
 from metalswarm.commands.discover.match import Found
 from metalswarm.errors import InputError
 from metalswarm.settings.writing.render import one_line, quoted, scalar
-
-__all__ = ["HOLD", "Scheme", "bmc_map", "described", "entry_lines", "name_of", "placeholder"]
-
 
 HOLD = "discovered: set the address of its system"
 """Hold of a new entry, whose address is a placeholder."""

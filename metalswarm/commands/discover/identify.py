@@ -1,7 +1,5 @@
 """Identification of found machines by a login to their BMCs: over IPMI, else Redfish; MACs always over Redfish."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -19,21 +17,19 @@ from metalswarm.bmc.jump import SshSource, route_to
 from metalswarm.bmc.limits import RateLimit, SessionLimits
 from metalswarm.bmc.quirks import treatment_of
 from metalswarm.bmc.redfish.connection import ROOT, RedfishConnection
-from metalswarm.bmc.redfish.http import Http, Trust
+from metalswarm.bmc.redfish.http import Http
 from metalswarm.bmc.redfish.identifiers import host_macs, macs_of, read_cards, text_of, uuid_of
 from metalswarm.bmc.redfish.systems import device_of, link_to, member_paths, systems_of
+from metalswarm.bmc.redfish.tls import Trust
 from metalswarm.bmc.rmcp.udp import Unreachable, resolve
 from metalswarm.commands.discover.match import Found, Machine
 from metalswarm.errors import BmcError, BmcFault, Cancelled, SettingsError
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.access import BmcAddress, BmcProtocol, Jump
 from metalswarm.settings.secrets.credentials import Credentials
-from metalswarm.settings.spec import Limits
+from metalswarm.settings.sections.limits import Limits
 from metalswarm.settings.values.identifiers import own_serial, same_serial, same_uuid
 from metalswarm.wait import Run
-
-__all__ = ["Systems", "ask_ipmi", "ask_redfish", "ids_of", "log_in", "machine_of"]
-
 
 # Some BMCs need a second or more for each resource, and have a dozen resources for network cards.
 _SECONDS = 120.0

@@ -1,7 +1,5 @@
 """Hardware of servers that run nothing yet: each is started once from the network, reports, and is off again."""
 
-from __future__ import annotations
-
 import re
 import secrets
 from collections import Counter
@@ -23,12 +21,12 @@ from metalswarm.netboot.task import Event, InstallTask
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.access import BmcAddress, Jump
 from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.settings.sections.docker import DockerSpec
 from metalswarm.settings.sections.installation import BootSpec
+from metalswarm.settings.sections.limits import Deadlines, Limits
 from metalswarm.settings.sections.requirements import spell_size
-from metalswarm.settings.spec import Deadlines, DockerSpec, Fleet, Limits, ReadyFloors
+from metalswarm.settings.spec import Fleet, ReadyFloors
 from metalswarm.wait import Run
-
-__all__ = ["hardware_of", "inspect_machines"]
 
 _OWNER = "metalswarm/discover"
 

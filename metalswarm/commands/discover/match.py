@@ -1,7 +1,5 @@
 """Comparison of found machines with the inventory, by serial number or UUID and never by address. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
@@ -9,8 +7,6 @@ from typing import Any
 
 from metalswarm.settings.access import BmcAddress, BmcProtocol
 from metalswarm.settings.values.identifiers import same_serial, same_uuid, serial_key, uuid_key
-
-__all__ = ["Found", "Known", "Machine", "Match", "RedfishRoot", "Verdict", "match"]
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,5 @@
 """Scan of address ranges for BMCs: ping, Redfish service root, and optionally a login."""
 
-from __future__ import annotations
-
 import json
 import re
 import select
@@ -29,20 +27,6 @@ from metalswarm.settings.access import Jump
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import HostFacts
 from metalswarm.wait import Deadline, Run
-
-__all__ = [
-    "MOST",
-    "Discovery",
-    "ScanOptions",
-    "Sweep",
-    "discover",
-    "known_hosts",
-    "parse_ranges",
-    "parse_root",
-    "service_roots",
-    "sweep",
-]
-
 
 _THREADS = 128
 _LARGEST_ROOT = 65536

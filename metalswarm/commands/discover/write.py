@@ -1,7 +1,5 @@
 """Changes to inventory files: add found machines and update moved BMCs. All files are validated first."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -21,19 +19,6 @@ from metalswarm.settings.problems import Problems
 from metalswarm.settings.reading.inventory import read_inventory
 from metalswarm.settings.writing.edit import child, with_entries
 from metalswarm.settings.writing.render import quoted, schema_comment
-
-__all__ = [
-    "Written",
-    "add_entries",
-    "check_texts",
-    "check_writable",
-    "is_moved",
-    "left",
-    "move_bmc",
-    "new_document",
-    "write_down",
-]
-
 
 _HEAD = """\
 # Found by `metalswarm discover`. Before you use a host, set the address of its system and remove its hold.

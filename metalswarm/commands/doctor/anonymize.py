@@ -3,16 +3,12 @@
 Vendors put anything anywhere. So a text stays only in a known property, and known identifiers are replaced even there.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator
 from typing import Any
 
 from metalswarm.settings.values.identifiers import own_uuid
-
-__all__ = ["anonymize"]
 
 _REMOVED = "removed"
 _PUBLIC = re.compile(

@@ -1,15 +1,11 @@
 """Evaluation of an examined BMC: a status for each check, and findings with their next steps. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from metalswarm.advice import on_host
-from metalswarm.commands.doctor.report import BmcStatus, Check, Finding, Login, Machine, Trouble
+from metalswarm.cluster.verdict import Check
+from metalswarm.commands.doctor.report import BmcStatus, Finding, Login, Machine, Trouble
 from metalswarm.errors import BmcFault
-
-__all__ = ["SLOW_LOGIN", "bmc_checks", "bmc_findings"]
-
 
 SLOW_LOGIN = 3.0
 """Seconds after which a login counts as slow. Well below `deadlines.bmc`, which limits each operation."""

@@ -1,7 +1,5 @@
 """Certificates of Docker Engine and Consul that expire soon or have expired."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
 
@@ -11,8 +9,6 @@ from metalswarm.docker.config import certificate_end as engine_end
 from metalswarm.pki.expiry import Expiry, expiries_of
 from metalswarm.settings.spec import HostSpec
 from metalswarm.ssh.session import Ssh
-
-__all__ = ["certificate_findings", "observe_expiries"]
 
 
 def observe_expiries(ssh: Ssh, host: HostSpec | None) -> tuple[Expiry, ...]:

@@ -1,7 +1,5 @@
 """Examination of all hosts in parallel, each with its own deadline, within the limits for BMC sessions."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
@@ -62,9 +60,6 @@ from metalswarm.ssh.key_file import NoKeyFile, find_key_file
 from metalswarm.ssh.session import Ssh
 from metalswarm.stackengine.spec import WEB_PORT
 from metalswarm.wait import LOOK_SECONDS, Deadline, Run
-
-__all__ = ["examine", "named", "observe_bmc", "observe_host"]
-
 
 _MailboxCheck = Callable[[Bmc], bool] | None
 

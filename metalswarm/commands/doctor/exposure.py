@@ -1,7 +1,5 @@
 """Cluster ports that listen on a public address."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from ipaddress import ip_address
 
@@ -10,8 +8,6 @@ from metalswarm.consul.spec import HTTPS_PORT
 from metalswarm.host.firewall import Filter, needed_ports, observe_filter
 from metalswarm.settings.spec import Fleet
 from metalswarm.ssh.session import Ssh
-
-__all__ = ["find_exposed", "judge_exposure"]
 
 
 def find_exposed(fleet: Fleet, ssh: Ssh) -> Trouble | None:

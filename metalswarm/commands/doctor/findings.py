@@ -1,7 +1,5 @@
 """Evaluation of examined BMCs and hosts, and the codes of all findings. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 
@@ -10,8 +8,6 @@ from metalswarm.commands.doctor.hardware import hardware_check, hardware_finding
 from metalswarm.commands.doctor.host import host_checks, host_findings
 from metalswarm.commands.doctor.report import Examination, Finding, HostState, Machine
 from metalswarm.errors import BmcFault, HostFault, InputError
-
-__all__ = ["CODES", "check_codes", "judge"]
 
 
 def judge(machine: Machine, seen: HostState, compared: Iterable[Finding] = ()) -> Examination:

@@ -1,16 +1,13 @@
 """Evaluation of a server's hardware health, and of firmware versions within a model. No I/O."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 
 from metalswarm.bmc.interface import Health, Part
 from metalswarm.cluster.preview import names_in_short
-from metalswarm.commands.doctor.report import BmcStatus, Check, Finding, HardwareStatus, Machine
+from metalswarm.cluster.verdict import Check
+from metalswarm.commands.doctor.report import BmcStatus, Finding, HardwareStatus, Machine
 from metalswarm.settings.validate import natural
-
-__all__ = ["hardware_check", "hardware_findings", "version_findings"]
 
 
 def hardware_check(seen: HardwareStatus | None) -> Check:

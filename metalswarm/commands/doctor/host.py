@@ -1,18 +1,14 @@
 """Evaluation of a host examined over SSH: a status for each check, and findings with their next steps. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 
 from metalswarm.advice import clock_wrong, disk_read_only, lock_held
+from metalswarm.cluster.verdict import Check
 from metalswarm.commands.doctor.certificates import certificate_findings
 from metalswarm.commands.doctor.keys import REVOKED_KEYS
-from metalswarm.commands.doctor.report import Check, Finding, HostState, Machine, SshStatus
+from metalswarm.commands.doctor.report import Finding, HostState, Machine, SshStatus
 from metalswarm.errors import HostFault
-
-__all__ = ["host_checks", "host_findings"]
-
 
 _NOTHING = Check("-")
 _NO_SSH = {"disk": _NOTHING, "clock": _NOTHING, "lock": _NOTHING}

@@ -1,7 +1,5 @@
 """SSH keys that open a host, and that the configuration has revoked or does not know."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from metalswarm.commands.doctor.report import Trouble
@@ -11,8 +9,6 @@ from metalswarm.features.ssh_keys.host import observe_keys, profile_keys
 from metalswarm.features.ssh_keys.plan import FEATURE, Authorized, Keys, by_id
 from metalswarm.settings.access import Access
 from metalswarm.ssh.session import Ssh
-
-__all__ = ["REVOKED_KEYS", "check_keys"]
 
 REVOKED_KEYS = "revoked-keys"
 """Code of the one result that is no warning, because somebody who was locked out can still log in."""

@@ -1,7 +1,5 @@
 """Test of a swarm's data path: small and full-size packets from one host to another, through the ingress network."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 
@@ -14,8 +12,6 @@ from metalswarm.host.script import HostScript
 from metalswarm.settings.spec import ClusterSpec
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import LOOK_SECONDS, Pending, wait_until
-
-__all__ = ["End", "check_overlay", "judge_overlay", "probe_overlay"]
 
 # Bytes that an overlay adds to each packet over IPv4, and that IP and UDP add to their payload.
 _VXLAN, _HEADERS = 50, 28

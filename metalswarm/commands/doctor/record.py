@@ -1,7 +1,5 @@
 """Recording of a BMC's answers in the format of `tests/recorded`. Changes nothing on the BMC."""
 
-from __future__ import annotations
-
 import re
 from collections import deque
 from collections.abc import Iterable, Iterator
@@ -16,8 +14,6 @@ from metalswarm.commands.doctor.anonymize import anonymize
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress, BmcProtocol
 from metalswarm.wait import Progress, Run
-
-__all__ = ["ORIGIN", "record_bmc"]
 
 ORIGIN = "Recorded from a BMC by `metalswarm doctor --record`."
 _SECONDS = 900.0

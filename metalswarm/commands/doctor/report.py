@@ -1,7 +1,5 @@
 """Data of an examination: observed states, findings, and the report."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
@@ -12,21 +10,6 @@ from metalswarm.cluster.verdict import Check
 from metalswarm.errors import BmcError, HostError, MetalError, SettingsError
 from metalswarm.host.facts import Skew
 from metalswarm.pki.expiry import Expiry
-
-__all__ = [
-    "CHECKS",
-    "BmcStatus",
-    "Check",
-    "Examination",
-    "Finding",
-    "HardwareStatus",
-    "HostState",
-    "Login",
-    "Machine",
-    "Report",
-    "SshStatus",
-    "Trouble",
-]
 
 
 @dataclass(frozen=True)

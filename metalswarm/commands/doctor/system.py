@@ -1,7 +1,5 @@
 """The properties in which the supported systems differ: programs, image store, SELinux, and limit of open files."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 
@@ -11,8 +9,6 @@ from metalswarm.docker.store import store_in_use
 from metalswarm.host.script import HostScript
 from metalswarm.host.selinux import Mode, read_mode
 from metalswarm.ssh.session import Ssh
-
-__all__ = ["System", "describe_system", "find_low_limit", "observe_system"]
 
 _SCRIPT = HostScript.load(__package__, "system.sh")
 

@@ -1,7 +1,5 @@
 """Refusals and warnings for what a stack shares with the other stacks of its project. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 
 from metalswarm.commands.environments.states import Environment

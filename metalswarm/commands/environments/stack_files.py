@@ -1,7 +1,5 @@
 """Facts from the files of a project's stacks, which need no passphrase."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any

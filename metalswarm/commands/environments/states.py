@@ -1,7 +1,5 @@
 """The states of a project's stacks. Pulumi exports them without their passphrases."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Ansible inventories: INI, YAML, and the JSON of `ansible-inventory --list`."""
 
-from __future__ import annotations
-
 import ast
 import re
 import shlex
@@ -15,8 +13,6 @@ from typing import Any
 from metalswarm.commands.importers.rows import Row, ServerList, flatten, ip_in
 from metalswarm.errors import InputError
 from metalswarm.settings.reading.inventory import MOST_HOSTS
-
-__all__ = ["expand", "is_ansible", "is_ini", "read_groups", "read_ini"]
 
 _KIND = "an Ansible inventory"
 _PARTS = {"children", "hosts", "vars"}

@@ -1,13 +1,9 @@
 """Servers that the user types as arguments of a command."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from metalswarm.commands.importers.rows import Row, ServerList, ip_in, text_of
 from metalswarm.settings.problems import Problems
-
-__all__ = ["read_arguments"]
 
 _KEYS = {"bmc", "rack"}
 _FORMS = "NAME=ADDRESS,bmc=ADDRESS, NAME=ADDRESS,bmc=none or USER@ADDRESS, with IP addresses"

@@ -1,15 +1,11 @@
 """Addresses of BMCs as lists have them: alone, with a port, or as the URLs of Metal3 and Ironic."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 from urllib.parse import unquote, urlsplit
 
 from metalswarm.settings.access import BmcProtocol
 from metalswarm.settings.secrets.credentials import BmcLogin
-
-__all__ = ["BmcPlace", "split_bmc"]
 
 
 @dataclass(frozen=True)

@@ -1,15 +1,11 @@
 """Titles that other programs and people give to the same column."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping
 from enum import StrEnum
 
 from metalswarm.commands.importers.rows import Row, ip_in
 from metalswarm.errors import InputError
-
-__all__ = ["Field", "Named", "choose_titles", "field_of", "private_titles", "read_named"]
 
 
 class Field(StrEnum):

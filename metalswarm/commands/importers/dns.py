@@ -1,7 +1,5 @@
 """Addresses for the servers that a list knows only by a DNS name."""
 
-from __future__ import annotations
-
 import ipaddress
 import socket
 from dataclasses import replace
@@ -9,8 +7,6 @@ from dataclasses import replace
 from metalswarm.commands.importers.rows import Notes
 from metalswarm.commands.importers.servers import Taken
 from metalswarm.parallel import in_parallel
-
-__all__ = ["resolve_names"]
 
 
 def resolve_names(taken: Taken) -> Taken:

@@ -1,7 +1,5 @@
 """Lists of servers in JSON and YAML: instackenv, MAAS, NetBox, k0sctl and others."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -9,8 +7,6 @@ from metalswarm.commands.importers.ansible import is_ansible, read_groups
 from metalswarm.commands.importers.columns import Field, Named, field_of
 from metalswarm.commands.importers.rows import Row, ServerList, flatten, ip_in
 from metalswarm.errors import InputError
-
-__all__ = ["read_document", "read_documents"]
 
 # Paths of the list, and a key of its entries or of the document that tells the program.
 _PLACES = ("nodes", "spec.hosts", "hosts", "machines", "servers", "devices", "results", "items", "")

@@ -1,7 +1,5 @@
 """Inventory entries for the servers of a list, and profiles for the logins of their BMCs."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
@@ -12,8 +10,6 @@ from metalswarm.commands.discover.entries import placeholder
 from metalswarm.commands.importers.servers import Server, host_name
 from metalswarm.settings.access import BmcProtocol
 from metalswarm.settings.secrets.credentials import BmcLogin
-
-__all__ = ["HOLD", "first_document", "host_entry", "profiles_of"]
 
 HOLD = "imported: set the address of its system"
 """Hold of a server whose address the list does not have."""

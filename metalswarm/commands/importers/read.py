@@ -1,7 +1,5 @@
 """Detection of a file's format by its content."""
 
-from __future__ import annotations
-
 import json
 import re
 from contextlib import suppress
@@ -17,9 +15,7 @@ from metalswarm.commands.importers.tables import read_table, read_workbook
 from metalswarm.errors import InputError, SettingsError
 from metalswarm.paths import is_dir
 from metalswarm.settings.reading.inventory import MOST_HOSTS
-from metalswarm.settings.reading.yaml_files import MARKS, ForeignLoader, load_yaml
-
-__all__ = ["decode_list", "read_list"]
+from metalswarm.settings.reading.yaml_files import ForeignLoader, load_yaml
 
 _LARGEST = 64 * 2**20
 # Zip archives are xlsx and ods, the other is xls.
@@ -48,7 +44,7 @@ def read_list(path: Path, named: Named | None = None) -> ServerList:
     if content.startswith(_WORKBOOKS):
         found = read_workbook(content, file, named)
     else:
-        found = _read_text(decode_list(content, file), file, named)
+        found = _read_text(_decode(content, file), file, named)
     if not found.rows:
         raise InputError([f"{file}: has no servers; allowed: a list with at least one"])
     if len(found.rows) > MOST_HOSTS:
@@ -60,23 +56,14 @@ def read_list(path: Path, named: Named | None = None) -> ServerList:
     return found
 
 
-def decode_list(content: bytes, file: str) -> str:
-    """Return the text of a file that Windows, a spreadsheet or an editor has saved.
-
-    :raises InputError: it is no text.
-    """
-    for mark, encoding in MARKS.items():
-        if content.startswith(mark):
-            return content[len(mark) :].decode(encoding, errors="replace")
-    # Text in UTF-16 has a zero in each letter of ASCII.
-    zeros = [content[:1000:2].count(0), content[1:1000:2].count(0)]
-    guesses = ("utf-8", "cp1252") if max(zeros) < 10 else ("utf-16-be" if zeros[0] > zeros[1] else "utf-16-le",)
-    for encoding in guesses:
-        with suppress(UnicodeDecodeError):
-            text = content.decode(encoding)
-            if not _CONTROL.search(text):
-                return text
-    raise InputError([f"{file}: is no text; allowed: a workbook, or text in UTF-8, UTF-16 or Windows-1252"])
+def _decode(content: bytes, file: str) -> str:
+    with suppress(UnicodeDecodeError):
+        if not _CONTROL.search(text := content.decode("utf-8-sig")):
+            return text
+    raise InputError(
+        [f"{file}: is not text in UTF-8; allowed: a workbook, or text in UTF-8"],
+        next_step='save the file as UTF-8. In Excel, choose "CSV UTF-8", or import the workbook itself',
+    )
 
 
 def _read_text(text: str, file: str, named: Named | None) -> ServerList:

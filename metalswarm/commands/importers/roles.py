@@ -1,14 +1,10 @@
 """Roles and groups in a list, which tell servers from other devices."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 
 from metalswarm.commands.importers.rows import Row
 from metalswarm.settings.writing.initial import Fitness
-
-__all__ = ["fitness_of", "other_device", "role_titles"]
 
 _TITLE = re.compile(
     r"((asset|device|equipment|hardware|host|node|server)[ _.-]?)?"

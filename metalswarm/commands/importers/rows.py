@@ -1,13 +1,9 @@
 """Rows of a list of servers, whatever program has written it."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
-
-__all__ = ["Notes", "Row", "ServerList", "flatten", "ip_in", "text_of"]
 
 _NOTHING = frozenset(("", "-", "--", "\u2013", "\u2014", "?", "n/a", "nil", "none", "null", "tbd", "unknown"))
 

@@ -1,7 +1,5 @@
 """Servers from the rows of a list, with values as the inventory has them."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections import Counter
@@ -22,8 +20,6 @@ from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.settings.values.fields import Address, Endpoint, Login, Mac, Port, Serial, Text, Uuid, is_name
 from metalswarm.settings.values.identifiers import own_serial, own_uuid
 from metalswarm.settings.writing.initial import Fitness, worst_manager
-
-__all__ = ["Server", "Taken", "host_name", "lacking", "take_servers"]
 
 # Types of OpenStack and MAAS. Boards with a protocol of their vendor also have one of the two.
 _PROTOCOLS = (

@@ -1,7 +1,5 @@
 """Tables as spreadsheets and databases save them: text with any delimiter, and workbooks."""
 
-from __future__ import annotations
-
 import csv
 import re
 import zipfile
@@ -13,8 +11,6 @@ from itertools import islice
 from metalswarm.commands.importers.columns import Field, Named, field_of
 from metalswarm.commands.importers.rows import Row, ServerList, text_of
 from metalswarm.errors import InputError
-
-__all__ = ["read_table", "read_workbook"]
 
 _DELIMITERS = {",": "commas", ";": "semicolons", "\t": "tabs", "|": "bars"}
 # Titles of the table, dates and remarks may stand above the titles of its columns.

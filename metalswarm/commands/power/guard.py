@@ -1,7 +1,5 @@
 """All checks before a server is switched by hand."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 
@@ -13,8 +11,6 @@ from metalswarm.context import Context
 from metalswarm.errors import HostError
 from metalswarm.machine.identity import other_machine
 from metalswarm.settings.access import BmcAddress
-
-__all__ = ["find_objection", "find_outages"]
 
 
 def find_objection(ctx: Context, address: BmcAddress, state: Mapping[str, Any], *, stops: bool, starts: bool) -> str:

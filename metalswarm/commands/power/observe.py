@@ -1,7 +1,5 @@
 """Owner of a server and quorums of its cluster, read with short timeouts because the server may be hung."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
@@ -18,8 +16,6 @@ from metalswarm.ssh.session import ABSENT, READ
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.tasks.listing import read_candidates, read_services, read_tasks
 from metalswarm.wait import LOOK_SECONDS, Pending
-
-__all__ = ["observe_groups", "observe_outages", "observe_system"]
 
 _SSH_SECONDS = 8.0
 # Managers come first, so these are enough to tell a hung host from a broken network.

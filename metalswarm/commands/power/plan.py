@@ -1,14 +1,10 @@
 """Reasons against switching a server by hand, and the services that it takes down. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from metalswarm.cluster.quorum import majority
 from metalswarm.swarm.tasks.placement import NodeCandidate, Service, Task, fits
-
-__all__ = ["Group", "System", "describe_outages", "owner_objection", "quorum_objection"]
 
 
 @dataclass(frozen=True)

@@ -1,15 +1,11 @@
 """Edits for the volumes and the backup repository of a host that is replaced. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from metalswarm.cluster.consents import Used, renewals
 from metalswarm.commands.proposals.draft import Draft
 from metalswarm.commands.status.report import FleetStatus
 from metalswarm.volumes.inspecting.status import VolumeState, VolumeStatus
-
-__all__ = ["is_leaving", "replace_keeper", "restore_volumes", "volumes_on", "without_backup"]
 
 
 def is_leaving(draft: Draft, host: str) -> bool:

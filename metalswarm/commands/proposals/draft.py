@@ -1,7 +1,5 @@
 """Edited pools and managers of a stack, from which the changed values of its settings follow. No I/O."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -19,11 +17,10 @@ from metalswarm.commands.proposals.servers import (
 )
 from metalswarm.errors import InputError
 from metalswarm.settings.checking.checks import purpose_of
-from metalswarm.settings.models.stack_model import PoolModel, ReadyModel, resolve_ready
+from metalswarm.settings.models.hardware_model import ReadyModel, resolve_ready
+from metalswarm.settings.models.stack_model import PoolModel
 from metalswarm.settings.reading.parse import Intent
 from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec, Purpose, ReadyFloors
-
-__all__ = ["Draft"]
 
 # Names for a pool that is added for hosts that leave another one.
 _SPARE = ("spare", "free", "unused")

@@ -1,7 +1,5 @@
 """Edits that replace dead hosts and enlarge pools, from what `metalswarm status` finds. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from math import ceil
@@ -17,13 +15,12 @@ from metalswarm.commands.proposals.backups import (
 )
 from metalswarm.commands.proposals.draft import Draft
 from metalswarm.commands.proposals.takeover import Precondition, name_constraints, propose_fence
-from metalswarm.commands.status.report import NO_JUMP, FleetStatus, HostStatus
+from metalswarm.commands.status.findings import HostStatus
+from metalswarm.commands.status.report import NO_JUMP, FleetStatus
 from metalswarm.errors import InputError, PlanRefused
 from metalswarm.settings.spec import ClusterSpec, HostSpec, Purpose
 from metalswarm.settings.validate import natural
 from metalswarm.volumes.inspecting.status import VolumeStatus
-
-__all__ = ["Finding", "heal", "next_step_after"]
 
 _SILENT = "does not answer"
 # The states of a host that is slow, or that keeps this workstation out.

@@ -1,7 +1,5 @@
 """Proposals for hosts that a program defines, as edits that the user makes. No I/O."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
@@ -12,8 +10,6 @@ from metalswarm.commands.proposals.servers import Server
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.reading.parse import read_intent
 from metalswarm.settings.spec import Fleet, HostSpec, Purpose
-
-__all__ = ["Program", "program_draft"]
 
 
 def program_draft(fleet: Fleet, servers: Mapping[str, Server], data: Mapping[str, int]) -> Draft:

@@ -1,7 +1,5 @@
 """Choice of the servers that join or leave a pool. No I/O."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -15,8 +13,6 @@ from metalswarm.settings.sections.requirements import spell_size
 from metalswarm.settings.spec import Fleet, HostSpec, ReadyFloors
 from metalswarm.settings.validate import natural
 from metalswarm.settings.values.fields import size_of
-
-__all__ = ["ANY", "Kind", "Server", "choose_joining", "choose_leaving", "describe_joining", "known_servers", "lacks"]
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,5 @@
 """Conditions under which other hosts take over from a dead one: it is off, and its services may move. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Facts for the page, from the status of a stack, its settings and the log of its last update. No I/O."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -11,7 +9,8 @@ from functools import cached_property
 
 from metalswarm.cluster.preview import Vote, rack_losses
 from metalswarm.cluster.quorum import majority, membership
-from metalswarm.commands.status.report import LAYERS, FleetStatus, HostStatus
+from metalswarm.commands.status.findings import LAYERS, HostStatus
+from metalswarm.commands.status.report import FleetStatus
 from metalswarm.commands.status.stacks import StackStatus
 from metalswarm.commands.status.timeline import longest_path, what_took_longest
 from metalswarm.logs.update_log import Operation
@@ -19,8 +18,6 @@ from metalswarm.masking import masked
 from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec, Purpose
 from metalswarm.settings.validate import natural
 from metalswarm.volumes.inspecting.status import VolumeStatus
-
-__all__ = ["COLUMNS", "Health", "Page", "Tile", "page_of"]
 
 COLUMNS = (*LAYERS, "hardware")
 """Checks in the table of all servers."""

@@ -1,7 +1,5 @@
 """HTML of the page: one file, which loads nothing and shows every text as text."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 from importlib.resources import files
@@ -11,8 +9,6 @@ from markupsafe import Markup
 
 from metalswarm.commands.report.facts import COLUMNS, Page
 from metalswarm.masking import masked
-
-__all__ = ["render_page"]
 
 
 def render_page(page: Page) -> str:

@@ -1,15 +1,11 @@
 """Approval of erased disks: for one commit and its hosts, by somebody else than the author. No I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
 from itertools import takewhile
 from typing import Any
-
-__all__ = ["LABEL", "Label", "Loss", "Verdict", "comment_mark", "decide", "deployed_commits"]
 
 LABEL = "erases-disks"
 """Label of a pull request that approves the loss of the hosts' data."""

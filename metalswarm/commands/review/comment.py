@@ -1,12 +1,8 @@
 """The one comment of a stack in a pull request, and the approval that it records."""
 
-from __future__ import annotations
-
 from metalswarm.commands.review.approval import Loss, Verdict, decide
 from metalswarm.commands.review.pull_request import Repository
 from metalswarm.masking import masked
-
-__all__ = ["StackComment"]
 
 
 class StackComment:

@@ -1,15 +1,11 @@
 """Events of the Pulumi engine, read as the result of a preview."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
 from metalswarm.commands.review.report import Report
-
-__all__ = ["OtherChange", "Preview", "read_preview", "without"]
 
 _OPERATIONS = ("create", "update", "replace", "delete", "import")
 # Resources of this project, which the report describes, and those that exist only in the state.

@@ -1,15 +1,11 @@
 """Text of the comment that a reviewer reads."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 
 from metalswarm.commands.review.approval import Verdict
 from metalswarm.commands.review.events import Preview
 from metalswarm.settings.validate import natural
-
-__all__ = ["LIMIT", "fenced", "plain", "render", "shorten"]
 
 LIMIT = 60_000
 """Length of a comment. GitHub refuses one above 65,536 characters."""

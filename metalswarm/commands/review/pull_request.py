@@ -1,7 +1,5 @@
 """Comments and labels of pull requests on GitHub, Gitea and Forgejo, through the API that they share."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
@@ -15,8 +13,6 @@ from metalswarm.commands.review.approval import LABEL, Label, Loss, comment_mark
 from metalswarm.errors import InputError, MetalError
 from metalswarm.logs.logged_http import LoggedClient
 from metalswarm.masking import masked
-
-__all__ = ["Comment", "Repository"]
 
 _SECONDS = 30.0
 _VERSION = "2022-11-28"

@@ -1,7 +1,5 @@
 """Lines of a preview about changed settings that no resource has as an input, such as a deadline or a pool's name."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -12,8 +10,6 @@ from metalswarm.settings.codec import plain_values
 from metalswarm.settings.secrets.seeds import split_number
 from metalswarm.settings.sections.requirements import spell_size
 from metalswarm.settings.spec import Fleet
-
-__all__ = ["describe_quiet_settings"]
 
 _QUIET = re.compile(
     r"folder$|(limits|deadlines|registries|renamed|unmanaged)\."

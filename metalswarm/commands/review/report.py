@@ -1,7 +1,5 @@
 """Report of a preview: everything that an update does to hosts, and the settings that cause it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
@@ -11,8 +9,6 @@ from metalswarm.actions import Action
 from metalswarm.masking import masked
 from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.secrets.seeds import describe_number
-
-__all__ = ["Report", "Settings", "changed_settings"]
 
 _MESSAGE = "metalswarm report: "
 

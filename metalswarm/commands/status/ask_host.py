@@ -1,7 +1,5 @@
 """Questions to one host and its BMC. Nothing is changed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from concurrent.futures import wait
 from dataclasses import dataclass, field, replace
@@ -30,9 +28,6 @@ from metalswarm.settings.access import Access, BmcAddress
 from metalswarm.settings.spec import EngineRule, HostSpec, PowerState
 from metalswarm.swarm.addresses import read_move
 from metalswarm.swarm.spec import NodeSpec
-
-__all__ = ["SILENT", "Answer", "HostAnswers", "ask_host", "presence_of", "show_installation", "try_ask"]
-
 
 SILENT = ("unreachable", "refused", "not asked", "installing", "not installed")
 """Conditions of a host whose system answers no question."""

@@ -1,7 +1,5 @@
 """The statements of all services' containers, and the containers that are stuck in their start."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 

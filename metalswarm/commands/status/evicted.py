@@ -1,7 +1,5 @@
 """An evicted host that runs is a fault: its containers may serve data that the cluster has replaced."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from metalswarm.bmc.interface import Power

@@ -1,13 +1,12 @@
 """Results of `metalswarm status` for each host and for the fleet."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from metalswarm.advice import Problem
 from metalswarm.cluster.verdict import Check
-from metalswarm.commands.status.stacks import Problem, StackStatus
+from metalswarm.commands.status.stacks import StackStatus
 from metalswarm.commands.status.upkeep import merged
 from metalswarm.features.status import FeatureStatus
 from metalswarm.pki.expiry import Expiry

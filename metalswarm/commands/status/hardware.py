@@ -1,7 +1,5 @@
 """Hardware health as the BMCs report it. Nothing is changed."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -14,8 +12,6 @@ from metalswarm.context import Context
 from metalswarm.errors import BmcError, Cancelled, MetalError, SettingsError
 from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.spec import HostSpec
-
-__all__ = ["PATIENT_SECONDS", "QUICK_SECONDS", "BmcVisit", "complete_health", "read_health", "visit_bmc"]
 
 QUICK_SECONDS = 10.0
 """Limit for the sensors of all servers, while a person waits for `status`."""

@@ -1,13 +1,9 @@
 """Report of expired certificates, and of engines that accept the certificates of hosts. No I/O."""
 
-from __future__ import annotations
-
 from metalswarm.cluster.verdict import Check
 from metalswarm.docker.spec import ACCEPTS_HOSTS
 from metalswarm.pki.expiry import Expiry
 from metalswarm.settings.spec import EngineRule, HostSpec
-
-__all__ = ["accepting_check", "expired_check"]
 
 
 def expired_check(expiry: Expiry) -> Check:

@@ -1,7 +1,5 @@
 """Settings and services of the last update, read from the stack's state."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
@@ -14,22 +12,6 @@ from metalswarm.settings.codec import plain_values, unpack
 from metalswarm.settings.reading.in_code import COMPONENT_TYPE
 from metalswarm.settings.spec import Fleet, HostFacts, HostSpec
 from metalswarm.settings.validate import natural
-
-__all__ = [
-    "DeployedService",
-    "applied_fleet",
-    "compared_fleet",
-    "deployed_services",
-    "fleet_of_program",
-    "resource_outputs",
-    "saved_guid",
-    "saved_host_keys",
-    "saved_revocations",
-    "stopped_stacks",
-    "unfinished_stacks",
-    "was_updated",
-]
-
 
 # A changed role of a host is a difference of the host.
 _MEMBERS = ("managers", "workers", "consul_servers", "container_managers")

@@ -1,7 +1,5 @@
 """Choice of the one next step that `metalswarm status` prints. No I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import Enum
@@ -14,9 +12,6 @@ from metalswarm.commands.status.findings import NO_OVERLAY, Findings, HostStatus
 from metalswarm.machine.unsaved import continue_installation
 from metalswarm.settings.validate import natural
 from metalswarm.swarm.health.checkup import look_into
-
-__all__ = ["UP", "Presence", "choose_next_step", "lost_majority"]
-
 
 _PARTS = {
     "power": "the power",

@@ -1,12 +1,12 @@
 """Queries to all hosts in parallel, then to their clusters through the hosts that answered. Nothing is changed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from typing import Any
 
+from metalswarm.advice import UP, Problem
+from metalswarm.cluster.verdict import Check
 from metalswarm.commands.status.ask_host import (
     SILENT,
     Answer,
@@ -18,18 +18,16 @@ from metalswarm.commands.status.ask_host import (
 )
 from metalswarm.commands.status.checkups import read_all_checkups
 from metalswarm.commands.status.evicted import running_check
+from metalswarm.commands.status.findings import NOT_ASKED, HostStatus
 from metalswarm.commands.status.hardware import QUICK_SECONDS, complete_health
 from metalswarm.commands.status.host_certificates import accepting_check, expired_check
 from metalswarm.commands.status.last_update import DeployedService
-from metalswarm.commands.status.next_step import UP, lost_majority
+from metalswarm.commands.status.next_step import lost_majority
 from metalswarm.commands.status.overlay import find_cut_off, without_overlay
 from metalswarm.commands.status.parallel import ask_all
 from metalswarm.commands.status.portainer import PortainerStatus, observe_portainer
 from metalswarm.commands.status.report import (
-    NOT_ASKED,
-    Check,
     FleetStatus,
-    HostStatus,
     consul_check,
     engine_check,
     locked_check,
@@ -38,7 +36,7 @@ from metalswarm.commands.status.report import (
     swarm_check,
     with_swarm_error,
 )
-from metalswarm.commands.status.stacks import Problem, StackStatus, compare_stacks
+from metalswarm.commands.status.stacks import StackStatus, compare_stacks
 from metalswarm.commands.status.strangers import fixed_settings, unknown_members, unknown_nodes
 from metalswarm.commands.status.upkeep import upkeep_of
 from metalswarm.compose.stacks import stack_names
@@ -68,9 +66,6 @@ from metalswarm.swarm.supervision.steady import read_clock
 from metalswarm.swarm.tasks.listing import group_tasks
 from metalswarm.swarm.tasks.task_errors import TaskErrors
 from metalswarm.volumes.inspecting.status import VolumeState, VolumeStatus, observe_volumes
-
-__all__ = ["observe_fleet"]
-
 
 # Limits for the examination of all hosts, and then of all clusters.
 _HOSTS_SECONDS = 60.0

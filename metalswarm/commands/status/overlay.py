@@ -1,7 +1,5 @@
 """Hosts that have lost only the overlay network. Their nodes stay ready, and the services on other hosts suffer."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

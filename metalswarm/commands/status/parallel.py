@@ -1,7 +1,5 @@
 """Questions to many hosts or clusters at the same time, with one deadline for all."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Mapping
 from concurrent.futures import wait
@@ -11,9 +9,6 @@ from metalswarm.context import Context
 from metalswarm.errors import Cancelled, ClusterError
 from metalswarm.parallel import in_background
 from metalswarm.wait import Pending, wait_until
-
-__all__ = ["ask_all"]
-
 
 # Time between two lines of progress. A quick answer shows none.
 _QUIET_SECONDS = 3.0

@@ -1,7 +1,5 @@
 """Portainer's view of its cluster, for `metalswarm status`."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 

@@ -1,18 +1,15 @@
 """Status of a stack in the text format of Prometheus. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import starmap
 
 from metalswarm.bmc.interface import Health
-from metalswarm.commands.status.report import LAYERS, UNKNOWN, FleetStatus
+from metalswarm.commands.status.findings import LAYERS
+from metalswarm.commands.status.report import UNKNOWN, FleetStatus
 from metalswarm.features.backups.status import ClusterBackups
 from metalswarm.features.notify.status import NotifyStatus
 from metalswarm.features.schedules.status import ClusterJobs
 from metalswarm.settings.validate import natural
-
-__all__ = ["format_metrics"]
 
 _HEALTH = (*Health, UNKNOWN)
 

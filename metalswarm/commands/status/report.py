@@ -1,16 +1,14 @@
 """Comparison of each host's layers with the settings."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from metalswarm.advice import naming_stack, on_host, refresh_docker
+from metalswarm.advice import UP, naming_stack, on_host, refresh_docker
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.verdict import Check
-from metalswarm.commands.status.findings import LAYERS, NODE_FAILS, NOT_ASKED, Findings, HostStatus
-from metalswarm.commands.status.next_step import UP, choose_next_step
+from metalswarm.commands.status.findings import NODE_FAILS, NOT_ASKED, Findings
+from metalswarm.commands.status.next_step import choose_next_step
 from metalswarm.consul.state import CatalogMember
 from metalswarm.docker.packet_filter import no_forwarding
 from metalswarm.docker.spec import EngineStatus
@@ -21,26 +19,6 @@ from metalswarm.masking import masked_output
 from metalswarm.settings.spec import EngineRule, HostSpec, PowerState, Purpose
 from metalswarm.swarm.plan import Role
 from metalswarm.swarm.state import Node
-
-__all__ = [
-    "LAYERS",
-    "NOT_ASKED",
-    "NO_JUMP",
-    "UNKNOWN",
-    "Check",
-    "FleetStatus",
-    "HostStatus",
-    "bmc_state",
-    "consul_check",
-    "engine_check",
-    "locked_check",
-    "power_check",
-    "ready_check",
-    "swarm_check",
-    "unknown_health",
-    "with_swarm_error",
-]
-
 
 NO_JUMP = "no jump host"
 """Power state of a host whose BMC was not asked, because its jump host has failed."""

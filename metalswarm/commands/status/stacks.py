@@ -1,7 +1,5 @@
 """Docker stacks of a cluster, compared with the settings and with what the last update has deployed."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
@@ -23,8 +21,6 @@ from metalswarm.swarm.supervision.shortage import Shortage, find_shortage
 from metalswarm.swarm.tasks.placement import Task, cause_of
 from metalswarm.swarm.tasks.restarts import count_restarts, find_crash_loop, last_return, without_past_errors
 from metalswarm.swarm.tasks.service_state import STOPPED, Phase, ServiceState, changed_at, examine_service
-
-__all__ = ["Problem", "ServiceStatus", "StackStatus", "SwarmServices", "compare_stacks"]
 
 _CONTINUE = "run `pulumi up`, which continues or names the cause"
 

@@ -1,16 +1,11 @@
 """Members and fixed settings that a cluster has and the stack's settings do not want. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 
-from metalswarm.advice import UP, on_host
-from metalswarm.commands.status.stacks import Problem
+from metalswarm.advice import UP, Problem, on_host
 from metalswarm.settings.spec import ClusterSpec, Fleet
 from metalswarm.swarm.plan import Role
 from metalswarm.swarm.state import Node, SwarmState
-
-__all__ = ["fixed_settings", "unknown_members", "unknown_nodes"]
 
 
 def fixed_settings(cluster: ClusterSpec, swarm: SwarmState | None) -> Iterator[Problem]:

@@ -1,7 +1,5 @@
 """Progress of an update: what each host waits for, how long still, and what took longest. No I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -13,8 +11,6 @@ from metalswarm.cluster.fleet_plan import is_dropped, resources_above
 from metalswarm.logs.update_log import Operation
 from metalswarm.settings.spec import Fleet
 from metalswarm.settings.validate import natural
-
-__all__ = ["HostProgress", "Phase", "follow_hosts", "longest_path", "needs_of", "usual_seconds", "what_took_longest"]
 
 Usual = Mapping[tuple[str, str], float]
 

@@ -1,7 +1,5 @@
 """Faults that have done no harm yet: certificates that expire soon, and pending fixes of Docker. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from metalswarm.advice import Problem, on_host
@@ -9,8 +7,6 @@ from metalswarm.cluster.preview import names_in_short
 from metalswarm.docker.spec import EngineStatus, describe_fixes
 from metalswarm.pki.expiry import Expiry
 from metalswarm.settings.validate import natural
-
-__all__ = ["merged", "upkeep_of"]
 
 _INSTALL = "run `pulumi up --refresh`, which installs them and restarts Docker Engine on each affected host in turn"
 

@@ -1,7 +1,5 @@
 """Facts from git about the files of a directory, so that clones with other settings get the same image."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

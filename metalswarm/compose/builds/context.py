@@ -1,7 +1,5 @@
 """The files of a build. Docker gets a copy with exactly what the digest covers."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

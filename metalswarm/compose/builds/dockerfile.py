@@ -1,7 +1,5 @@
 """The images that a Dockerfile uses, after `FROM` and `--from`."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Iterator, Mapping

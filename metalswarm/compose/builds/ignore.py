@@ -1,7 +1,5 @@
 """The rules of `.dockerignore`. Unlike those of git, they begin at the top, and `!` works below any directory."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Iterable

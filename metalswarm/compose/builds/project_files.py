@@ -1,7 +1,5 @@
 """The files that describe the cluster, which may be in the same directory as an application's code."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path

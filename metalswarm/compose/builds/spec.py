@@ -1,7 +1,5 @@
 """One run of `docker build`, and the images that come from it."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Iterable, Mapping

@@ -1,7 +1,5 @@
 """Which files a build does not get, because they may have secrets."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Refusals of what cannot work, for all Docker stacks of a cluster together."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections import Counter
 from collections.abc import Mapping, Sequence
@@ -29,8 +27,6 @@ from metalswarm.settings.checking.networks import overlays, parse_address
 from metalswarm.settings.models.features import feature_modules
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import Fleet, HostSpec, ManagerDriver
-
-__all__ = ["check_stacks"]
 
 # A gateway and some tasks. In smaller networks, no task ever starts.
 _SMALLEST = 29

@@ -3,16 +3,12 @@
 Sources of the rules: docker/cli, cli/compose/convert; moby, daemon/cluster/convert.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from fractions import Fraction
 from typing import Any
 
 from metalswarm.compose.checked import CheckedService
-
-__all__ = ["check_conversion", "has_valid_cpus"]
 
 _CHOICES: Mapping[tuple[str, ...], Sequence[str]] = {
     ("mode",): ("replicated", "global", "replicated-job", "global-job"),

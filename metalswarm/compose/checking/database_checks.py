@@ -1,7 +1,5 @@
 """Refusal of the label that would let two servers of a known database write the same files."""
 
-from __future__ import annotations
-
 from pathlib import PurePosixPath
 
 from metalswarm.compose.checked import CheckedService

@@ -1,7 +1,5 @@
 """Refusals of definitions that Docker would refuse later, after other services have changed."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -12,9 +10,7 @@ from metalswarm.compose.checked import CheckedService, CheckedStack
 from metalswarm.compose.source import Fault
 from metalswarm.compose.syntax.document import entries
 from metalswarm.compose.syntax.variables import WITH_COMPOSE, substitute
-from metalswarm.settings.problems import Path
-
-__all__ = ["check_files", "check_objects", "check_service"]
+from metalswarm.settings.values.keys import Path
 
 # Source of these rules: swarmkit, manager/controlapi and api/validation.
 _NAME = re.compile(r"[a-zA-Z0-9](?:[-_]*[a-zA-Z0-9]+)*")

@@ -1,7 +1,5 @@
 """Refusals of services that cannot stay with the volume that their label names."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from metalswarm.compose.checked import CheckedService, CheckedStack

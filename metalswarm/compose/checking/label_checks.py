@@ -1,7 +1,5 @@
 """Refusals of labels that look like those of Metalswarm, but have no effect."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from difflib import get_close_matches
 

@@ -1,11 +1,7 @@
 """Refusal of log options that the built-in log driver lacks. With them, no task would start."""
 
-from __future__ import annotations
-
 from metalswarm.compose.checked import CheckedService
 from metalswarm.settings.spec import EngineRule, Fleet
-
-__all__ = ["check_log_options"]
 
 # Source: moby, daemon/logger: local/local.go (LogOptKeys) and factory.go (builtInLogOpts). Newer engines have more.
 _OF_LOCAL = {"compress", "max-file", "max-size", "max-buffer-size", "mode"}

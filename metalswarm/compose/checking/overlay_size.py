@@ -1,7 +1,5 @@
 """Check that overlay networks without a subnet of their own have an address for every task."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from metalswarm.compose.checked import CheckedService, CheckedStack
@@ -9,8 +7,6 @@ from metalswarm.compose.services.routes import NETWORK
 from metalswarm.compose.syntax.objects import object_name
 from metalswarm.settings.sections.swarm import SwarmSpec
 from metalswarm.settings.spec import Availability, HostSpec, PowerState
-
-__all__ = ["check_overlay_sizes"]
 
 # The addresses of the network, its gateway and its broadcast.
 _RESERVED = 3

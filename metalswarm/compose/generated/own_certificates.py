@@ -1,7 +1,5 @@
 """The files and secrets that `https.certificates` names."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime

@@ -1,17 +1,14 @@
 """The Docker stack `portainer`: the Compose file beside this module, with the values of `manager` in the settings."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 
 from metalswarm.compose.source import Source
 from metalswarm.compose.syntax.names import PORTAINER, PORTAINER_AGENTS
-from metalswarm.settings.problems import Path as Place
 from metalswarm.settings.problems import Problems
-from metalswarm.settings.spec import ClusterSpec, DockerSpec
-
-__all__ = ["AGENTS", "SERVER", "portainer_stack"]
+from metalswarm.settings.sections.docker import DockerSpec
+from metalswarm.settings.spec import ClusterSpec
+from metalswarm.settings.values.keys import Path as Place
 
 AGENTS, SERVER = PORTAINER_AGENTS, "portainer_portainer"
 """Names of the services."""

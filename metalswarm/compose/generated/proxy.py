@@ -1,7 +1,5 @@
 """The Docker stack of the key `https`: Traefik on each manager."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from pathlib import Path

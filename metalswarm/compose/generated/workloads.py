@@ -1,7 +1,5 @@
 """The Docker stack `workloads`: a Compose file made from the key `workloads` of a cluster's settings."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from pathlib import Path
@@ -13,8 +11,6 @@ from metalswarm.compose.syntax.names import WORKLOADS, volume_name
 from metalswarm.compose.syntax.variables import escape
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import ClusterSpec
-
-__all__ = ["translate_workloads"]
 
 _MOUNT = r"([^:]+):(/[^:]*)(?::(ro|rw))?"
 

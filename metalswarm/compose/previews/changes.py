@@ -1,7 +1,5 @@
 """The lines of a preview that describe changes of Docker stacks, what cannot be undone first."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -16,8 +14,6 @@ from metalswarm.compose.services.routes import NETWORK
 from metalswarm.compose.services.schedules import describe_schedule
 from metalswarm.compose.services.volumes import STAYS_WITH
 from metalswarm.compose.syntax.names import WORKLOADS
-
-__all__ = ["ALL_DEFAULTS", "Plans", "StacksUpdate"]
 
 ALL_DEFAULTS = "all_defaults"
 """Key of a stack's plan. The plans of release 0.6 lack it, and some defaults that their services may have."""

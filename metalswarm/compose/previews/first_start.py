@@ -1,7 +1,5 @@
 """Passwords that the image of a database reads only when it creates its data."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import posixpath

@@ -1,7 +1,5 @@
 """The lines of a preview about published ports that pass from one service to another."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

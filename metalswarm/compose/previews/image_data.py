@@ -1,7 +1,5 @@
 """The volumes that images declare, in a preview. It asks no image, and knows only those of the last update."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any
@@ -12,8 +10,6 @@ from metalswarm.compose.previews.changes import Plans
 from metalswarm.compose.services.image_volumes import Names
 from metalswarm.compose.services.volumes import DISPOSABLE, Consumer, is_disposable, obstacle_of
 from metalswarm.settings.codec import decode, encode
-
-__all__ = ["describe_unasked_images", "with_image_data"]
 
 _ORDER = "deploy.update_config.order"
 

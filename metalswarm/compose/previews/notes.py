@@ -1,7 +1,5 @@
 """Notes about Compose files: what Swarm ignores, and what must exist already."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 
@@ -22,8 +20,6 @@ from metalswarm.compose.services.volumes import (
 from metalswarm.compose.source import Source
 from metalswarm.compose.syntax.document import entries
 from metalswarm.compose.syntax.service import ServiceSettings
-
-__all__ = ["SILENTLY", "find_notes"]
 
 # `docker stack` has read the variables of `env_file`. Services reach each other's ports without `expose`.
 _WITHOUT_EFFECT = ("env_file", "expose")

@@ -1,7 +1,5 @@
 """Plan of a Docker stack: what the state keeps for the next preview. A value that may be a secret is a digest."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any
@@ -31,8 +29,6 @@ from metalswarm.compose.source import Source
 from metalswarm.compose.syntax.document import entries, read_document
 from metalswarm.compose.syntax.objects import networks_in, object_name, used_networks
 from metalswarm.settings.codec import encode
-
-__all__ = ["plan_stack"]
 
 _DIGITS = 10
 

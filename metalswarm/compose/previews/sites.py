@@ -1,7 +1,5 @@
 """The domains of a Docker stack in its plan, and the words of a preview for a release that interrupts them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any

@@ -3,8 +3,6 @@
 They compare the plans in the state with the new plans, so they come before the update changes anything.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
@@ -18,7 +16,6 @@ from metalswarm.compose.services.volumes import STAYS_WITH
 if TYPE_CHECKING:
     from metalswarm.compose.source import Source
 
-__all__ = ["lost_dotenvs", "reading_facts", "unasked_changes"]
 
 _Plan = Mapping[str, Any]
 

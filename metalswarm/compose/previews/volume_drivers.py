@@ -1,7 +1,5 @@
 """The driver and its options, which Docker reads only when it creates a volume on a host."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

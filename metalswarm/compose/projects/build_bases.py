@@ -1,7 +1,5 @@
 """Builds that use the image of another service. They get that image's tag, so their own tag changes with it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import replace

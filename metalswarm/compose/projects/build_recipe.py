@@ -1,7 +1,5 @@
 """From the key `build` of a service, as Compose has read it, to a :class:`Recipe`."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Collection, Iterator, Mapping

@@ -1,7 +1,5 @@
 """With `build: true`, each built service gets an image whose tag is the digest of its build's inputs."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace

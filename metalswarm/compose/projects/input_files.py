@@ -4,8 +4,6 @@ Compose's rules for the start of a relative path differ by key and by version. S
 directory that is involved: a file too many only costs a run of Compose when it changes.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re

@@ -1,7 +1,5 @@
 """Docker Compose on this machine. Only its command `config` is used, which needs no engine."""
 
-from __future__ import annotations
-
 import json
 import os
 import re
@@ -17,8 +15,6 @@ from metalswarm.compose.output_cache import Output, OutputCache
 from metalswarm.compose.projects.input_files import describe_input_files
 from metalswarm.errors import SettingsError
 from metalswarm.local.workstation import user_cache
-
-__all__ = ["FIXED_VARIABLES", "GET_COMPOSE", "Reading", "downloaded_compose", "find_compose", "read_with_compose"]
 
 FIXED_VARIABLES = {"PWD": ".", "HOME": "~"}
 """With these values, paths stay the same on every machine."""

@@ -1,7 +1,5 @@
 """A Docker stack whose files Docker Compose reads. The result is translated for Swarm."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex
@@ -44,12 +42,10 @@ from metalswarm.compose.translating.translated import (
 from metalswarm.compose.translating.translation import local_paths, translate
 from metalswarm.errors import SettingsError
 from metalswarm.paths import is_dir, is_file, path_exists
-from metalswarm.settings.problems import Path as Place
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.reading.yaml_files import decode
-from metalswarm.settings.spec import DockerStackSpec
-
-__all__ = ["Workspace", "read_project"]
+from metalswarm.settings.sections.docker import DockerStackSpec
+from metalswarm.settings.values.keys import Path as Place
 
 
 @dataclass(frozen=True)

@@ -4,8 +4,6 @@ Docker Compose is not asked: its output has no `env_file` and no inactive servic
 another Pulumi stack without that stack's secrets.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Mapping, Sequence

@@ -1,14 +1,10 @@
 """The images of common databases."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from pathlib import PurePosixPath
-
-__all__ = ["DATABASES", "Database", "database_of", "runs_database"]
 
 
 @dataclass(frozen=True)

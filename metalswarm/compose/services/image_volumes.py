@@ -1,7 +1,5 @@
 """Names for the volumes that images declare. Swarm gives each task a new anonymous volume, and deletes the old one."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Collection, Iterable, Mapping
@@ -20,8 +18,6 @@ from metalswarm.compose.services.volumes import (
 )
 from metalswarm.compose.syntax.objects import object_name
 from metalswarm.compose.syntax.service import ServiceSettings
-
-__all__ = ["FROM_IMAGE", "Names", "StackService", "named_in", "services_of", "with_image_volumes"]
 
 FROM_IMAGE = "metalswarm.from-image"
 """Label of a volume that is in no Compose file."""

@@ -1,7 +1,5 @@
 """The label with which a service keeps a number of healthy replicas: its rules, and its lines in a preview."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """The data of a service with several replicas. Its file has to say whether they share it, or each host has its own."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING
 
@@ -19,8 +17,6 @@ from metalswarm.compose.services.volumes import (
 
 if TYPE_CHECKING:
     from metalswarm.compose.checked import CheckedService
-
-__all__ = ["check_replicas", "has_undecided_data"]
 
 
 def has_undecided_data(service: Consumer, labels: Mapping[str, str]) -> bool:

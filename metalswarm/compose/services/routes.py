@@ -1,7 +1,5 @@
 """Services behind the HTTPS proxy: their domains, and the labels and network through which Traefik finds them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

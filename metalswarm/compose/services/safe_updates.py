@@ -1,7 +1,5 @@
 """Defaults with which a service's old version serves until the new one works, and finishes its requests."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
@@ -12,7 +10,6 @@ from metalswarm.compose.syntax.objects import object_name, used_networks
 if TYPE_CHECKING:
     from metalswarm.compose.source import Source
 
-__all__ = ["is_meant_to_end", "needs_long_start", "with_defaults", "with_safe_updates"]
 
 # A task that crashes in this time stops the update before it reaches the next task.
 _DELAY = "10s"

@@ -1,7 +1,5 @@
 """The label that makes a scheduled job of a service."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,16 +1,11 @@
 """The order within a release: what the awaited jobs need, then those jobs, then all other services."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from metalswarm.compose.source import Source
-
-
-__all__ = ["Dependencies", "Stage"]
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,5 @@
 """The routers, services and middlewares that the Traefik labels of a service define."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field

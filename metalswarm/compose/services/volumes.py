@@ -1,7 +1,5 @@
 """Data that services keep on their hosts, and the constraint that binds a service to a volume."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Iterable, Iterator, Mapping
@@ -12,38 +10,6 @@ from metalswarm.compose.syntax.constraints import NODE_LABELS
 from metalswarm.compose.syntax.names import PORTAINER
 from metalswarm.compose.syntax.objects import object_name
 from metalswarm.compose.syntax.service import ServiceSettings
-
-__all__ = [
-    "BY_HAND",
-    "DISPOSABLE",
-    "HERE",
-    "NO_DATA",
-    "ONE_HOST",
-    "PINNED",
-    "SEVERAL_REPLICAS",
-    "SHARED",
-    "STAYS_WITH",
-    "UPDATE_KEYS",
-    "VOLUME_LABEL",
-    "Consumer",
-    "Mount",
-    "absolute",
-    "bound_volumes",
-    "consumer_in",
-    "consumers_in",
-    "custom_volumes",
-    "exclusive_mounts",
-    "is_disposable",
-    "is_pin",
-    "is_system_path",
-    "local_device",
-    "mounts_in",
-    "obstacle_of",
-    "pin_of",
-    "stopping_first",
-    "with_volumes",
-    "without_shared_label",
-]
 
 VOLUME_LABEL, HERE = "metalswarm.volume.", "here"
 """Prefix and value of the label of the node that has a volume. The volume's name follows the prefix."""

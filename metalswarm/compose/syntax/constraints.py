@@ -1,7 +1,5 @@
 """Placement constraints of services, as Swarm reads them. Source: swarmkit, manager/constraint/constraint.go."""
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from collections.abc import Mapping
@@ -9,8 +7,6 @@ from dataclasses import dataclass, replace
 from functools import cache
 
 from metalswarm.settings.spec import HOST_LABEL, HostSpec
-
-__all__ = ["ENGINE_LABELS", "NODE_LABELS", "Constraint", "facts_of", "read_constraint"]
 
 NODE_LABELS, ENGINE_LABELS = "node.labels.", "engine.labels."
 """Beginnings of the keys that ask for labels."""

@@ -1,7 +1,5 @@
 """Compose files as Docker's own YAML parser reads them, with the line of each text."""
 
-from __future__ import annotations
-
 import json
 import math
 import re
@@ -12,19 +10,6 @@ import yaml
 
 from metalswarm.errors import SettingsError
 from metalswarm.settings.reading.yaml_files import RepeatedKeys, check_depth, explain
-
-__all__ = [
-    "Map",
-    "Place",
-    "Text",
-    "check_aliases",
-    "entries",
-    "find_line",
-    "read_document",
-    "replace",
-    "texts",
-    "write_document",
-]
 
 # A backslash in the text is two, and begins no escape.
 _ESCAPES = re.compile(r"\\\\|\\u(?P<first>d[89ab]..)\\u(?P<second>d[c-f]..)")

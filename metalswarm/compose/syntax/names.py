@@ -4,28 +4,11 @@ Another content of a secret or config gets another name. So services move to the
 old one is deleted afterwards.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import json
 from collections.abc import Mapping
 from typing import Any
-
-__all__ = [
-    "BUILT_LABEL",
-    "FOR_HOSTS",
-    "FOR_REGISTRY",
-    "HTTPS",
-    "PORTAINER",
-    "PORTAINER_AGENTS",
-    "UNREAD_SECRET",
-    "WARNING",
-    "WORKLOADS",
-    "config_name",
-    "secret_name",
-    "volume_name",
-]
 
 BUILT_LABEL = "metalswarm.built"
 """Label of built images and their services. On a service, its value tells where the image was delivered."""

@@ -1,15 +1,11 @@
 """Forms of Compose files that `docker compose` takes and `docker stack` refuses, without a difference in Swarm."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from typing import Any
 
 from metalswarm.compose.syntax.document import Map, Place, Text, entries
 from metalswarm.compose.syntax.variables import WITH_COMPOSE
-
-__all__ = ["awaited_services", "find_refused", "older_forms"]
 
 # Source: docker/cli, cli/compose/types: ForbiddenProperties. `docker stack config` does not name them.
 _REFUSED = {

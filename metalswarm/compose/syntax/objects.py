@@ -1,11 +1,7 @@
 """Objects in the normal form of a Docker stack, with their names in Docker."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
-
-__all__ = ["networks_in", "object_name", "used_networks"]
 
 
 def object_name(stack: str, kind: str, name: str, normal: Mapping[str, Any]) -> str:

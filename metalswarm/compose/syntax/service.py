@@ -1,11 +1,7 @@
 """The settings of one service, with Docker's defaults."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
-
-__all__ = ["ServiceSettings"]
 
 
 class ServiceSettings:

@@ -1,14 +1,10 @@
 """Variables in Compose files, as `docker stack deploy` reads them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
 from metalswarm.compose.syntax.document import Text, texts
-
-__all__ = ["WITH_COMPOSE", "escape", "find_faults", "substitute"]
 
 WITH_COMPOSE = "`compose: true` in the stack"
 """Advice for a file that only Docker Compose reads."""

@@ -1,7 +1,5 @@
 """Adaptations for what means something else in Swarm than on one host. They do not depend on who has read the files."""
 
-from __future__ import annotations
-
 import copy
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -14,8 +12,6 @@ from metalswarm.compose.translating.translated import Service, Translated
 from metalswarm.compose.translating.translated_health import adapt_health_check
 from metalswarm.compose.translating.translated_mounts import name_anonymous_volumes
 from metalswarm.compose.translating.translated_placement import place_services
-
-__all__ = ["adapt_normal_form", "adapt_services", "adaptable_parts"]
 
 _NAMED_VOLUME = re.compile(r"\w[\w.-]*:/.*")
 

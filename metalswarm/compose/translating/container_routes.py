@@ -1,7 +1,5 @@
 """Translation of the Traefik labels of containers, as a Compose project has them for a Traefik of its own."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any

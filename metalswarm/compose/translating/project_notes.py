@@ -1,7 +1,5 @@
 """Notes and faults of a Compose project that need its files as they are written, and not only Compose's reading."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -12,7 +10,7 @@ from metalswarm.compose.meaning import ReadAs
 from metalswarm.compose.source import Fault
 from metalswarm.compose.syntax.document import Text, entries, texts
 from metalswarm.compose.translating.translated import Translated
-from metalswarm.settings.spec import DockerStackSpec
+from metalswarm.settings.sections.docker import DockerStackSpec
 
 _CREDENTIAL = r"PASS(WORD|WD|PHRASE)|(?<!BY)(?<!COM)PASS|_PWD?|^PW|^PWD(?=_)|SECRET|TOKEN|(_|API)KEY"
 _PROPERTY = (

@@ -1,7 +1,5 @@
 """Names with dots, which Compose accepts for services and networks, and Swarm does not."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

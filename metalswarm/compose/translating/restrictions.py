@@ -1,11 +1,7 @@
 """Settings that confine or equip a container in Docker Compose, and that a Swarm service would silently run without."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
-
-__all__ = ["FIXED_ADDRESSES", "NEEDS", "RESTRICTIONS", "dropped_need", "dropped_restriction", "restricts_bridge"]
 
 RESTRICTIONS = {
     "security_opt": "a service without it; Swarm has `cap_drop`, `read_only` and `user`",

@@ -1,7 +1,5 @@
 """Services of a Compose project that work only on one host, because they share something of that host."""
 
-from __future__ import annotations
-
 import json
 import posixpath
 import re

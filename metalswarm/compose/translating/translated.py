@@ -1,7 +1,5 @@
 """The document for Swarm while it is translated from Compose's reading, with all that the user must be told."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
@@ -11,9 +9,7 @@ from metalswarm.compose.meaning import Implied
 from metalswarm.compose.services.volumes import Consumer, Mount, consumer_in, mounts_in
 from metalswarm.compose.source import Fault
 from metalswarm.compose.syntax.service import ServiceSettings
-from metalswarm.settings.problems import Path
-
-__all__ = ["LARGEST_CONFIG", "MOST_FILES", "TOO_LARGE", "Local", "LocalFile", "Service", "Translated"]
+from metalswarm.settings.values.keys import Path
 
 LARGEST_CONFIG = 1000 * 1024
 TOO_LARGE = f"a config holds less than {LARGEST_CONFIG // 1024} KiB"

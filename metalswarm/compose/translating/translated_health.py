@@ -1,7 +1,5 @@
 """Health checks, which only inform in Compose, but decide in Swarm whether a task lives and has a name."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

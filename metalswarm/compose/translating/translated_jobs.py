@@ -1,7 +1,5 @@
 """Services that are meant to end. Compose leaves them alone afterwards, but Swarm does so only for a job."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 
@@ -10,8 +8,6 @@ from metalswarm.compose.services.databases import runs_database
 from metalswarm.compose.services.routes import DOMAIN, service_labels
 from metalswarm.compose.services.schedules import AWAITED_JOB, is_scheduled
 from metalswarm.compose.translating.translated import Service
-
-__all__ = ["RESTART_CONDITIONS", "find_job"]
 
 RESTART_CONDITIONS = {"no": "none", "always": "any", "unless-stopped": "any"}
 

@@ -1,7 +1,5 @@
 """Translation of what a service mounts: volumes, paths of the hosts, files of this machine, and memory."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Mapping, Sequence
@@ -10,8 +8,6 @@ from typing import Any
 from metalswarm.compose.services.min_replicas import MIN_REPLICAS
 from metalswarm.compose.services.volumes import is_disposable
 from metalswarm.compose.translating.translated import LARGEST_CONFIG, TOO_LARGE, Local, LocalFile, Service
-
-__all__ = ["files", "is_local", "name_anonymous_volumes", "shm_size", "tmpfs", "volumes"]
 
 # Docker mounts each tmpfs like this.
 _TMPFS_DEFAULTS = ("", "rw", "noexec", "nosuid", "nodev", "mode=1777")

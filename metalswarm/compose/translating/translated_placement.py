@@ -3,8 +3,6 @@
 Swarm cannot place one service beside another. So all services of a group follow one bound volume.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from itertools import permutations

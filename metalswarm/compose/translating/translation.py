@@ -1,7 +1,5 @@
 """Translation of Compose's reading into the keys of `docker stack`. `_RULES` has a row for each key of a service."""
 
-from __future__ import annotations
-
 import copy
 import ipaddress
 import re
@@ -22,8 +20,6 @@ from metalswarm.compose.translating.restrictions import (
 )
 from metalswarm.compose.translating.translated import Local, Service, Translated
 from metalswarm.compose.translating.translated_jobs import RESTART_CONDITIONS, find_job
-
-__all__ = ["OVERLAY_OPTIONS", "SERVICE_KEYS", "is_literal_template", "local_paths", "translate"]
 
 OVERLAY_OPTIONS = ("encrypted", MTU_OPTION, "com.docker.network.driver.overlay.vxlanid_list")
 """Options of a network without a driver that its overlay network keeps."""

@@ -1,7 +1,5 @@
 """Next steps after a failed build, from the end of Docker's output."""
 
-from __future__ import annotations
-
 import re
 
 from metalswarm.docker.image import full_name

@@ -1,7 +1,5 @@
 """This machine's `docker` command, with its own engine or that of a host. Logins and SSH agents stay here."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """The way of a built image without a registry: from this machine to one host, and from there to the others."""
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Iterator, Sequence
 from pathlib import Path

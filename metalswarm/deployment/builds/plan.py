@@ -1,7 +1,5 @@
 """Decisions about built images: for which hosts they are made, and which old ones go."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """The built images that the hosts of a cluster have: missing ones, and old ones."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from metalswarm.compose.syntax.names import BUILT_LABEL

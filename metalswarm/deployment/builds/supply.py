@@ -1,7 +1,5 @@
 """Before a release, each image is looked for, built if nobody has it, and delivered."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, field

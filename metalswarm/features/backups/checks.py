@@ -1,7 +1,5 @@
 """`backup.volumes`, compared with the volumes and mounts of the Docker stacks."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from difflib import get_close_matches
 from typing import Any

@@ -1,7 +1,5 @@
 """The files of the backups on one host. They follow from the configuration and the secrets alone."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping
 from urllib.parse import quote, urlsplit

@@ -1,7 +1,5 @@
 """The guards that keep an update from losing backups with the host that has them. Each raises PlanRefused."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from metalswarm.cluster.rollout_state.plan import keepers_in_turn

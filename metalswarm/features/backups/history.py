@@ -4,8 +4,6 @@ A repository that is about to be erased or retired *hands over* the backups that
 *collects* those that former keepers still have, and is *filled* from the other keepers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass

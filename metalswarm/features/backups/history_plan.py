@@ -1,7 +1,5 @@
 """Which backups a repository lacks, and the refusal to lose them. No I/O."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
 

@@ -1,7 +1,5 @@
 """The volume backups on a host: restic, the timers, and the repository of a keeper."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Sequence
 from contextlib import ExitStack
@@ -29,8 +27,9 @@ from metalswarm.host.package_managers import packages_of
 from metalswarm.host.script import HostScript
 from metalswarm.locks import cluster_lock
 from metalswarm.settings.access import Access
+from metalswarm.settings.sections.docker import DATA_ROOT
 from metalswarm.settings.sections.volume_backups import BackupRole
-from metalswarm.settings.spec import DATA_ROOT, Fleet
+from metalswarm.settings.spec import Fleet
 from metalswarm.ssh.session import File, Ssh
 from metalswarm.volumes.backups.backup_paths import FOLDER, REPOSITORY, SCRIPT
 from metalswarm.volumes.backups.repositories import BACKUP, read_log

@@ -1,7 +1,5 @@
 """The secrets of the backups that are derived from the seed. No I/O."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 from datetime import UTC, datetime

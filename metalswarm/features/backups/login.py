@@ -1,7 +1,5 @@
 """The login for a backup repository at a URL. No I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The other hosts of the backups, while an update changes them all at once."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 

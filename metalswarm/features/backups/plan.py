@@ -1,7 +1,5 @@
 """Decisions about the volume backups of a host."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from metalswarm.actions import Line

@@ -1,7 +1,5 @@
 """The port of a keeper. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from metalswarm.settings.models.feature_ports import FeaturePort

@@ -3,8 +3,6 @@
 Hosts are set up at the same time, so a member and a keeper are tested by the one that finishes later.
 """
 
-from __future__ import annotations
-
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault
 from metalswarm.features.backups.peers import connect_briefly, lasting_hosts

@@ -1,7 +1,5 @@
 """The part of each host in the volume backups of a cluster, and the rules that involve other keys."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The scripts and units that every host gets unchanged."""
 
-from __future__ import annotations
-
 from metalswarm.host.script import HostScript, revision_of
 from metalswarm.volumes.backups.backup_paths import SCRIPT
 

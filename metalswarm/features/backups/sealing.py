@@ -14,8 +14,8 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from metalswarm.masking import keep_secrets
 from metalswarm.pki.secrets import ClusterSecrets, derive, derive_ec_key
 from metalswarm.settings.secrets.seeds import Seeds, seed_of
+from metalswarm.settings.sections.swarm import Identity
 from metalswarm.settings.sections.volume_backups import StateRole
-from metalswarm.settings.spec import Identity
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,5 @@
 """A temporary copy of the scripts and settings on a host. The installed ones, of whichever release, stay untouched."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace

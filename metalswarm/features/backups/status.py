@@ -1,7 +1,5 @@
 """The age of each volume's last backup, as the repositories report it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress

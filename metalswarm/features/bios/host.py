@@ -4,8 +4,6 @@ A note on the host holds the staged values and the boot that staged them. It kee
 rebooting the host in every update, and values that are no longer wanted from staying pending.
 """
 
-from __future__ import annotations
-
 import json
 
 from metalswarm.actions import Action, Verb

@@ -1,7 +1,5 @@
 """Exceptions to the rule that only the hosts of a cluster reach its ports."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any
 
 from pydantic import Field
@@ -11,8 +9,6 @@ from metalswarm.features.firewall.config import Networks
 from metalswarm.settings.models.inventory_model import Model
 from metalswarm.settings.values.fields import Flag
 from metalswarm.settings.values.rules import Rules, problem
-
-__all__ = ["LEVELS", "Config"]
 
 
 def _target(value: Any) -> Any:

@@ -1,7 +1,5 @@
 """The script, the units and the fixed rules of the closed ports, and the script's answers. No I/O."""
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The closed ports on a host. They need no trial, because no rule concerns SSH."""
 
-from __future__ import annotations
-
 from metalswarm.context import Context
 from metalswarm.features.closed_ports import remote
 from metalswarm.features.closed_ports.files import Installed

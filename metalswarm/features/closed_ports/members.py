@@ -1,7 +1,5 @@
 """The lists with which the hosts of a cluster tell members from strangers, while hosts join and leave."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Decisions about the closed ports of a host."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The calls of `closed_ports.sh` on one host."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from metalswarm.context import Context

@@ -1,7 +1,5 @@
 """Every member of a cluster gets the feature, with the ports that follow from the configuration."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from metalswarm.features.closed_ports.config import ClosedPortsModel

@@ -1,7 +1,5 @@
 """The closed ports of a member, and the addresses that it treats specially. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Access to the APIs and consoles for a workstation that can log in to the hosts."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from metalswarm.context import Context

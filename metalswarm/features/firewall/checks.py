@@ -3,8 +3,6 @@
 Such an entry may be meant for a program of the host, so another entry for the published port ends the refusal.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 
 from metalswarm.compose.checked import CheckedCluster, CheckedService

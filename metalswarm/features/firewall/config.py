@@ -1,18 +1,14 @@
 """Host firewall. Cluster ports are open to members only, and SSH and the APIs also to `admins`."""
 
-from __future__ import annotations
-
 import re
 from ipaddress import ip_network
 from typing import Annotated, Any, Self
 
 from pydantic import Field, model_validator
 
-from metalswarm.features.firewall.spec import CLUSTER_PORTS, GROUPS, covers, derive
+from metalswarm.features.firewall.spec import CLUSTER_PORTS, GROUPS, covers
 from metalswarm.settings.models.inventory_model import Model
 from metalswarm.settings.values.rules import Rules, problem
-
-__all__ = ["LEVELS", "Config", "Networks", "derive"]
 
 
 def _network(value: str) -> str:

@@ -1,7 +1,5 @@
 """The script and the units of the firewall, and the script's answers. No I/O."""
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import dataclass
 

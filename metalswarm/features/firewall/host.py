@@ -1,7 +1,5 @@
 """The firewall on a host. New rules roll back by themselves unless a new SSH connection confirms them."""
 
-from __future__ import annotations
-
 from metalswarm.context import Context
 from metalswarm.errors import SILENT, HostError, HostFault
 from metalswarm.features.contract import MemberChange, OnHost

@@ -1,7 +1,5 @@
 """The members in the firewalls of a cluster, while hosts join and leave."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from metalswarm.context import Context

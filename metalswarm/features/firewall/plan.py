@@ -1,7 +1,5 @@
 """Decisions about the firewall of a host."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Collection, Iterator, Mapping

@@ -1,7 +1,5 @@
 """The ports that services publish, and the clients that the firewalls admit to them. No I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass

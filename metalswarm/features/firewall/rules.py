@@ -1,7 +1,5 @@
 """The text of the nftables table. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from metalswarm.features.firewall.spec import BOOT_PORTS, FirewallSpec

@@ -1,7 +1,5 @@
 """The firewall as the reason why a host does not answer by SSH."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Collection
 

@@ -1,7 +1,5 @@
 """The firewall of a host, as it follows from the configuration. No I/O."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The ports of the floating address, compared with those that the services publish. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from metalswarm.compose.checked import CheckedCluster, CheckedService

@@ -1,7 +1,5 @@
 """An IPv4 address that is always on a working host of the cluster, for published ports and the managers' API."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from ipaddress import IPv4Address

@@ -1,7 +1,5 @@
 """The files of the floating address on a host."""
 
-from __future__ import annotations
-
 import hashlib
 import shlex
 

@@ -1,7 +1,5 @@
 """The planned move of the address away from a host, and the host's return as a candidate."""
 
-from __future__ import annotations
-
 from metalswarm.advice import on_host
 from metalswarm.cluster.rollout_state.disrupt import DRAINED_NOTE
 from metalswarm.context import Context

@@ -1,7 +1,5 @@
 """The floating address on a host."""
 
-from __future__ import annotations
-
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault
 from metalswarm.features.contract import OnHost

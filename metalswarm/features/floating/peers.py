@@ -1,7 +1,5 @@
 """Questions to the other hosts that can hold a floating address."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from metalswarm.context import Context

@@ -1,7 +1,5 @@
 """Decisions about the floating address."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """The traffic between the hosts that can hold a floating address. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from metalswarm.features.floating.spec import NAME, candidates

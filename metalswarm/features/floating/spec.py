@@ -1,7 +1,5 @@
 """The floating address of a host, as it follows from the configuration. No I/O."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from ipaddress import ip_address, ip_network
 

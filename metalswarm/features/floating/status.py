@@ -1,7 +1,5 @@
 """The holders of a cluster's floating address."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """The domains and Traefik labels in the Compose files, compared with each other and with `https`. No I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from itertools import permutations

@@ -1,7 +1,5 @@
 """The ACME client lego on a manager: its package or its download, and the proof that it suits the settings."""
 
-from __future__ import annotations
-
 import json
 import secrets
 from dataclasses import asdict, replace

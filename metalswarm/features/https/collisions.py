@@ -1,7 +1,5 @@
 """Traefik names and domains that two services claim. The proxy knows no Docker stacks, so names are global. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import combinations
@@ -9,7 +7,7 @@ from itertools import combinations
 from metalswarm.compose.checked import CheckedService
 from metalswarm.compose.services.traefik_labels import Definition, has_only_hosts, hosts_in
 from metalswarm.features.https.router_checks import defined_by
-from metalswarm.settings.problems import Path
+from metalswarm.settings.values.keys import Path
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,5 @@
 """The last step of a release with routes: the proxies are asked, and a change that they cannot serve is undone."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The container of a task that the proxy cannot reach: how long that may last, its cause and its cure. No I/O."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Collection
 from dataclasses import dataclass

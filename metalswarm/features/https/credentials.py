@@ -1,7 +1,5 @@
 """The secret with the variables of lego's DNS provider. No I/O."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The files of the key `https` on a manager."""
 
-from __future__ import annotations
-
 import json
 
 from metalswarm.compose.syntax.names import PROXY_DIRECTORY

@@ -1,7 +1,5 @@
 """Releases are judged where visitors arrive: by a trial before a routed service changes, and by the proxies after."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import cached_property

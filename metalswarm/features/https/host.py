@@ -1,7 +1,5 @@
 """The certificate service on a manager."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection
 from dataclasses import asdict, dataclass, field

@@ -1,7 +1,5 @@
 """Calls of `metalswarm-https` on the managers of a cluster."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Decisions about the certificate service of a manager."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from urllib.parse import urlsplit

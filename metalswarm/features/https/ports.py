@@ -1,7 +1,5 @@
 """The port at which the proxies reach lego. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from metalswarm.features.https.program.settings import CHALLENGE_PORT

@@ -1,7 +1,5 @@
 """Connections from a proxy to tasks, and looks into their containers."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from metalswarm.cluster.timer_records import host_of

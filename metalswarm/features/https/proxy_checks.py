@@ -1,7 +1,5 @@
 """Settings of `https` that do not suit the issuer, Docker or the routed services. No I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """The steps of `https` before and after a release, which then has its certificates without waiting for the timer."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable
 from dataclasses import asdict

@@ -1,7 +1,5 @@
 """The hosts that keep a cluster's certificates, and the rules that involve other keys."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from metalswarm.compose.syntax.names import HTTPS

@@ -3,8 +3,6 @@
 Traefik judges all other routers itself, when the update asks it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """The part of a manager in the key `https`. No I/O."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from metalswarm.settings.sections.artifact import Artifact

@@ -1,7 +1,5 @@
 """The certificates and routes of a cluster, and whether its proxies serve them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace

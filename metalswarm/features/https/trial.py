@@ -4,8 +4,6 @@ Swarm stops an old task as soon as its successor is healthy, and Traefik applies
 Neither can be held back. So one task of the new version runs first, in a service that gets no requests.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 

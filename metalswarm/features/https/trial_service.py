@@ -1,7 +1,5 @@
 """The service that tries the next version of a routed service: its settings, and its routes. No I/O."""
 
-from __future__ import annotations
-
 import re
 import zlib
 from collections.abc import Mapping

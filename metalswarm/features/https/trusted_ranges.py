@@ -3,8 +3,6 @@
 Docker relays IPv6 connections to the proxy by IPv4, from the gateway of docker_gwbridge.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from ipaddress import IPv4Interface, IPv4Network, ip_interface

@@ -1,7 +1,5 @@
 """The timer that removes old images from a host."""
 
-from __future__ import annotations
-
 import re
 
 from metalswarm.features.contract import OnHost

@@ -1,7 +1,5 @@
 """Decisions about the removal of old images. The spec is the number of tags to keep of each repository."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any

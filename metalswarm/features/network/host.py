@@ -1,7 +1,5 @@
 """The network of a running host."""
 
-from __future__ import annotations
-
 import yaml
 
 from metalswarm.features.contract import OnHost

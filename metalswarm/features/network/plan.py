@@ -1,7 +1,5 @@
 """Decisions about the network of a running host. `host/network_plan.py` has those that the installer shares."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Network change on a running host, which rolls back by itself unless it is confirmed in time."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping
 from contextlib import suppress
@@ -33,8 +31,6 @@ from metalswarm.settings.access import Access
 from metalswarm.settings.sections.layout import BOND, TAGGED, NetworkSpec
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Pending, wait_until
-
-__all__ = ["NetworkChange", "change_network", "prepare_network"]
 
 _TRIAL = "/run/metalswarm-network.sh"
 _STATE = f"[ ! -e {_TRIAL} ] || exec sh {_TRIAL} state; echo none"

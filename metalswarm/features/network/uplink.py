@@ -1,7 +1,5 @@
 """The gateways and DNS servers of a host. Those that answer before a network change need successors that answer."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
@@ -10,8 +8,6 @@ from typing import Any
 from metalswarm.errors import PlanRefused
 from metalswarm.host.network_plan import sections
 from metalswarm.ssh.session import Ssh
-
-__all__ = ["Uplink", "answering", "lost_uplink", "refuse_removal"]
 
 # Asks for the name servers of the root zone. Any reply counts. A host with netplan has Python.
 _QUERY = """

@@ -1,7 +1,5 @@
 """Messages about faults: the name of a secret with the URL of a webhook, or a map."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any
 
 from pydantic import Field, GetJsonSchemaHandler

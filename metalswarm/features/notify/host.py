@@ -1,7 +1,5 @@
 """The timer for notifications on a host."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import asdict

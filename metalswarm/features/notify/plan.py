@@ -1,7 +1,5 @@
 """Decisions about the timer for notifications."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from metalswarm.actions import Line

@@ -1,7 +1,5 @@
 """The hosts that post messages: all members, each of which knows its own certificates, and the keepers of backups."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from metalswarm.features.notify.spec import NAME, NotifySpec

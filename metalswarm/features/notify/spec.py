@@ -1,7 +1,5 @@
 """The notifications of a host, as they follow from the configuration. No I/O."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from urllib.parse import urlsplit

@@ -1,7 +1,5 @@
 """The delivery of a cluster's notifications."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """The test message that a manager posts before it takes a webhook into use."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The port of the tunnels, compared with those that the services publish. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from metalswarm.compose.checked import CheckedCluster

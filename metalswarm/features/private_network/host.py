@@ -1,7 +1,5 @@
 """The tunnel on a host. Changes keep the running interface, so nothing restarts."""
 
-from __future__ import annotations
-
 from metalswarm.consul import spec as consul
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault

@@ -1,7 +1,5 @@
 """The peers in the tunnels of a cluster, while hosts join and leave, and when the seed changes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Decisions about the tunnel of a host."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from ipaddress import IPv4Network

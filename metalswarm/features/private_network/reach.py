@@ -1,7 +1,5 @@
 """Tests of the tunnels between the hosts of a cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 

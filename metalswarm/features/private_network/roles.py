@@ -1,7 +1,5 @@
 """The hosts of each private network, and the rules that involve other keys."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from ipaddress import IPv4Network, ip_address, ip_interface, ip_network
@@ -12,7 +10,8 @@ from metalswarm.settings.checking.networks import bridges
 from metalswarm.settings.codec import encode
 from metalswarm.settings.problems import REMOVE, Problems
 from metalswarm.settings.sections.private_network import PrivateNetwork
-from metalswarm.settings.spec import ClusterSpec, Fleet, SwarmSpec
+from metalswarm.settings.sections.swarm import SwarmSpec
+from metalswarm.settings.spec import ClusterSpec, Fleet
 
 # Docker's default pool is all of 10.0.0.0/8, which it uses from the start.
 _USED_OF_DEFAULT_POOL = "10.0.0.0/16"

@@ -1,7 +1,5 @@
 """The tunnel of a host and its peers, as they follow from the configuration. No I/O."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable
 from dataclasses import dataclass

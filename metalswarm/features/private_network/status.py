@@ -1,7 +1,5 @@
 """The pairs of hosts that cannot reach each other through the private network."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass

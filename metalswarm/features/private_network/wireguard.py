@@ -1,7 +1,5 @@
 """The configuration of WireGuard on a host, with keys that are derived from the seed. No I/O."""
 
-from __future__ import annotations
-
 import hashlib
 from base64 import b64encode
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """The reboot label of a host. A note before and after the reboot keeps an interrupted run from repeating it."""
 
-from __future__ import annotations
-
 from metalswarm.features.contract import OnHost
 from metalswarm.features.reboot.plan import Seen
 from metalswarm.host.reboot import RebootMove, RebootNote, decide_reboot, read_boot_id, read_note, write_note

@@ -1,7 +1,5 @@
 """The rules for a service with a schedule or a time limit. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from metalswarm.cluster.cron import Cron

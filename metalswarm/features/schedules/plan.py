@@ -1,7 +1,5 @@
 """Decisions about the timer for scheduled jobs. It has no key: a label in a Compose file gives it to the managers."""
 
-from __future__ import annotations
-
 from metalswarm.actions import Line
 from metalswarm.features.timers.files import TimerProgram
 from metalswarm.features.timers.plan import TimerFeature

@@ -1,7 +1,5 @@
 """The last and next runs of a cluster's scheduled jobs."""
 
-from __future__ import annotations
-
 from dataclasses import asdict, dataclass
 from typing import Any
 

@@ -1,7 +1,5 @@
 """public keys that may log in as the SSH user, by a name of your choice; one that you remove is revoked"""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from pydantic import AfterValidator, Field

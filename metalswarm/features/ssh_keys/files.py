@@ -1,7 +1,5 @@
 """Reading and editing of the files with authorized keys."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 

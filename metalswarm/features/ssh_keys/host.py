@@ -1,7 +1,5 @@
 """The authorized SSH keys on a host."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Decisions about authorized SSH keys. A key is identified by its base64 text, whatever its options and comment."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import re

@@ -1,7 +1,5 @@
 """The revocations that a stack remembers for the hosts that have missed them. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 

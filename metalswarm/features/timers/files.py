@@ -1,7 +1,5 @@
 """The files of a timer's program on a host."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from functools import cached_property

@@ -1,7 +1,5 @@
 """A timer and its program on a host."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import ClassVar
 

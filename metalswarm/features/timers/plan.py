@@ -1,7 +1,5 @@
 """Decisions about a timer on a host."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import ClassVar
 

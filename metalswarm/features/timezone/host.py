@@ -1,7 +1,5 @@
 """The values in `settings` on a host."""
 
-from __future__ import annotations
-
 from metalswarm.errors import HostError, HostFault
 from metalswarm.features.contract import OnHost
 from metalswarm.features.timezone.plan import Values

@@ -1,7 +1,5 @@
 """Decisions about the values in `settings`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from metalswarm.actions import Line

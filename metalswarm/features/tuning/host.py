@@ -1,7 +1,5 @@
 """The kernel settings of a tuning profile on a host."""
 
-from __future__ import annotations
-
 from metalswarm.actions import Action, Verb
 from metalswarm.cluster.hooks import RECORDS, fingerprint
 from metalswarm.features.contract import OnHost

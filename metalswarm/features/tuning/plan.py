@@ -1,7 +1,5 @@
 """Decisions about the kernel settings of a tuning profile."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,15 +1,11 @@
 """Conclusions from the output of an upgrade's scripts: missing space, packages kept back, and pending restarts."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 
 from metalswarm.advice import on_host
 from metalswarm.errors import HostError, HostFault
 from metalswarm.features.upgrade.scripts import ENGINES
-
-__all__ = ["check_space", "kept_back", "outdated"]
 
 _UNITS = {"B": 1, "kB": 10**3, "MB": 10**6, "GB": 10**9}
 _GROWTH = re.compile(r"^After this operation, ([\d.]+) ([kMG]?B) of additional", re.MULTILINE)

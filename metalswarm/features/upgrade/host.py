@@ -1,7 +1,5 @@
 """The package upgrade of a host."""
 
-from __future__ import annotations
-
 from metalswarm.features.contract import OnHost
 from metalswarm.features.upgrade.packages import (
     abandon_upgrade,

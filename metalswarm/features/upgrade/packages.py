@@ -1,7 +1,5 @@
 """Upgrade of a host's packages, except for Docker Engine. Only old kernels are removed."""
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 
@@ -17,16 +15,6 @@ from metalswarm.host.package_managers import Apt, packages_of
 from metalswarm.host.packages import Packages, attempt, is_locked, last_output
 from metalswarm.ssh.process import Completed
 from metalswarm.ssh.session import Ssh
-
-__all__ = [
-    "abandon_upgrade",
-    "download_packages",
-    "has_begun",
-    "is_upgraded",
-    "left_over",
-    "note_upgraded",
-    "upgrade_packages",
-]
 
 _NOTE = "/var/lib/metalswarm/upgraded"
 # Digest of the packages before an unfinished upgrade. A later run must not take a half upgraded host for untouched.

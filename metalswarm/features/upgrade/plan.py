@@ -1,7 +1,5 @@
 """Decisions about package upgrades."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from metalswarm.actions import Action, Line, Verb

@@ -1,14 +1,10 @@
 """Shell scripts of an upgrade, for apt and for dnf. Those that observe print lines of `key=value`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from metalswarm.host.facts import NOTE_KERNEL
 from metalswarm.host.packages import PROXY
 from metalswarm.script_files import fill_script, read_script
-
-__all__ = ["APT", "DNF", "ENGINES", "RESTARTS", "Scripts"]
 
 ENGINES = ("docker.io", "docker-ce", "moby-engine")
 

@@ -1,7 +1,5 @@
 """The watchdog's service on a host."""
 
-from __future__ import annotations
-
 from metalswarm.features.contract import OnHost
 from metalswarm.features.watchdog.files import SCRIPT, SERVICE, UNIT
 from metalswarm.features.watchdog.plan import State

@@ -1,7 +1,5 @@
 """Decisions about the watchdog."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from metalswarm.cluster.verdict import Difference

@@ -1,7 +1,5 @@
 """Checks on a running system, and the start of the RAM system from it."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import threading
@@ -28,8 +26,6 @@ from metalswarm.script_files import read_script
 from metalswarm.settings.codec import encode
 from metalswarm.settings.sections.installation import BootSpec
 from metalswarm.ssh.session import Ssh
-
-__all__ = ["load_ram_system", "rehearse"]
 
 _LOAD = read_script(__package__, "load.sh")
 _CHECKS_REFUSE, _KERNEL_REFUSES = 3, 4

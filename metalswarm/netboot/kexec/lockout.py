@@ -1,7 +1,5 @@
 """Comparison of a new system's network with the running one. Nothing rolls an installation back. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from ipaddress import ip_address, ip_interface
 from typing import Any
@@ -10,8 +8,6 @@ from metalswarm.errors import PlanRefused
 from metalswarm.host.network_plan import sections
 from metalswarm.netboot.kexec.survey import Entry, Survey
 from metalswarm.netboot.server.task_archive import RamLink
-
-__all__ = ["refuse_lockout"]
 
 _ANYWHERE = "0.0.0.0/0"
 _DHCP_METRIC = 100

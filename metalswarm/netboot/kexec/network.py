@@ -1,7 +1,5 @@
 """The network of a running system, carried over to the RAM system and to the new system. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from ipaddress import ip_interface
 from typing import Any
@@ -9,8 +7,6 @@ from typing import Any
 from metalswarm.errors import PlanRefused
 from metalswarm.netboot.kexec.survey import Entry, Survey
 from metalswarm.netboot.server.task_archive import RamLink
-
-__all__ = ["copied_network", "needs_netplan", "ram_link"]
 
 _LACP = "802.3ad"
 _SECTIONS = {"card": "ethernets", "bond": "bonds", "vlan": "vlans"}

@@ -1,7 +1,5 @@
 """Decisions of an installation over SSH. No BMC vouches for the server, so they rest on the system that answers."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection
@@ -16,8 +14,6 @@ from metalswarm.netboot.kexec.network import copied_network, needs_netplan, ram_
 from metalswarm.netboot.kexec.survey import Survey
 from metalswarm.netboot.server.machine import parse_machine
 from metalswarm.netboot.task import InstallTask
-
-__all__ = ["Answering", "Known", "Step", "choose_step", "fit_task", "from_rescue", "is_same_work", "start_from_disk"]
 
 _SSH_PORT = 22
 

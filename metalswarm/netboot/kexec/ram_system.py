@@ -1,7 +1,5 @@
 """The RAM system as the workstation sees it: its login, and the files by which ram/over_ssh.sh takes orders."""
 
-from __future__ import annotations
-
 import asyncssh
 
 from metalswarm.host.marker import MARKER_PATH, Marker, MarkerState
@@ -11,17 +9,6 @@ from metalswarm.netboot.server.task_archive import task_archive
 from metalswarm.netboot.task import PORT, InstallTask
 from metalswarm.ssh.host_key import text_of
 from metalswarm.ssh.session import Ssh
-
-__all__ = [
-    "TUNNEL_URL",
-    "give_task",
-    "has_written",
-    "is_from_rescue",
-    "is_ram_system",
-    "login_archive",
-    "old_survey",
-    "restart",
-]
 
 TUNNEL_URL = f"http://127.0.0.1:{PORT}"
 _MACHINE_ID = "ram-system"

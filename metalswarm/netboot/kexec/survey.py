@@ -1,7 +1,5 @@
 """The hardware and the network of a running system."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -11,8 +9,6 @@ from typing import Any
 from metalswarm.host.hardware import SCRIPT
 from metalswarm.script_files import read_script
 from metalswarm.ssh.session import Ssh
-
-__all__ = ["Entry", "Survey", "parse_survey", "take_survey"]
 
 Entry = Mapping[str, Any]
 """An interface, an address or a route, as `ip -json` prints it."""

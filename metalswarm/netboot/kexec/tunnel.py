@@ -1,7 +1,5 @@
 """The tunnel through which a RAM system reaches the boot service, kept open until its task has ended."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
@@ -17,8 +15,6 @@ from metalswarm.settings.access import Access
 from metalswarm.settings.sections.installation import BootSpec
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Pending, wait_until
-
-__all__ = ["serve_task"]
 
 _LOGIN_SECONDS = 30.0
 

@@ -1,7 +1,5 @@
 """A stack in a backend, with a passphrase for its secrets. Those of the user have priority."""
 
-from __future__ import annotations
-
 import json
 import os
 import secrets
@@ -16,8 +14,6 @@ from metalswarm.paths import is_file, path_exists
 from metalswarm.project.backend_url import backend_url, read_pulumi_file
 from metalswarm.project.pulumi_cli import PASSPHRASE_FILE, ask_pulumi, set_passphrase, typed_in
 from metalswarm.project.stack import Stack
-
-__all__ = ["ensure_stack", "find_stack"]
 
 _VALUE, _FILE = "PULUMI_CONFIG_PASSPHRASE", "PULUMI_CONFIG_PASSPHRASE_FILE"
 # Colleagues and CI share .envrc, and may have the passphrase elsewhere.

@@ -1,7 +1,5 @@
 """First contact with the BMCs of a stack: protocol, certificate, login, and the identity of their servers."""
 
-from __future__ import annotations
-
 import re
 import sys
 from dataclasses import replace
@@ -23,8 +21,6 @@ from metalswarm.settings.spec import Fleet, HostFacts
 from metalswarm.settings.values.identifiers import same_serial, same_uuid
 from metalswarm.settings.writing.edit import change_values, has_value
 from metalswarm.wait import Run
-
-__all__ = ["check_bmcs"]
 
 
 def check_bmcs(stack: Stack, fleet: Fleet, credentials: Credentials) -> list[BmcError]:

@@ -1,14 +1,10 @@
 """The host keys that `init` has seen go into the inventory, so that the first update accepts no others."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 from metalswarm.settings.spec import Fleet
 from metalswarm.settings.writing.edit import change_values, has_value
-
-__all__ = ["record_host_keys"]
 
 
 def record_host_keys(

@@ -1,7 +1,5 @@
 """`metalswarm init --new-seed` gives a copied stack its own seeds."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 

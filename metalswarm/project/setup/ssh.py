@@ -1,7 +1,5 @@
 """The user's SSH key, and the names of hosts that were given only by address."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil
@@ -21,9 +19,6 @@ from metalswarm.settings.values.fields import is_name
 from metalswarm.ssh.blocked_login import DisabledUser
 from metalswarm.ssh.pool import SshPool
 from metalswarm.wait import Run
-
-__all__ = ["Key", "choose_key", "name_hosts", "user_keys"]
-
 
 _DEDICATED = "metalswarm"
 _PERSONAL = ("id_ed25519", "id_ecdsa", "id_rsa")

@@ -1,7 +1,5 @@
 """The seed, SSH keys and BMC credentials that a stack lacks."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os
@@ -15,8 +13,6 @@ from metalswarm.project.pulumi_cli import store_secret
 from metalswarm.project.setup.ssh import Key
 from metalswarm.project.stack import Stack
 from metalswarm.settings.secrets.credentials import SEED_BYTES, Credentials, correction
-
-__all__ = ["ensure_secrets", "random_seed"]
 
 
 def ensure_secrets(

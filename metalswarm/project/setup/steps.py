@@ -1,7 +1,5 @@
 """The order of the steps, from written files to a stack that is ready for `pulumi up`."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Mapping, Sequence
 
@@ -21,8 +19,6 @@ from metalswarm.project.stack import Stack
 from metalswarm.settings.access import Access
 from metalswarm.settings.secrets.credentials import secret_names
 from metalswarm.settings.spec import Fleet
-
-__all__ = ["set_up"]
 
 
 def set_up(

@@ -3,15 +3,11 @@
 The engine tells a plugin neither the command nor the stack's organisation.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import cache
 from itertools import dropwhile, pairwise
-
-__all__ = ["CliProcess", "find_cli", "may_update"]
 
 # The engine passes its address to each plugin as the last argument, and launchers pass it on.
 _ADDRESS = re.compile(r"127\.0\.0\.1:\d+")

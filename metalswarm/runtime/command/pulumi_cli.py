@@ -1,13 +1,9 @@
 """Questions to the Pulumi CLI, for what the engine does not tell a provider."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 
 from metalswarm.runtime.command import cli_process
-
-__all__ = ["ask_pulumi"]
 
 
 def ask_pulumi(*arguments: str, seconds: float = 60) -> str:

@@ -1,7 +1,5 @@
 """The stack's state, which the engine does not show to a provider."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import threading
@@ -13,8 +11,6 @@ from metalswarm.runtime.command import cli_process
 from metalswarm.runtime.command.pulumi_cli import ask_pulumi
 from metalswarm.runtime.command.selected import RUN, full_name, stack_of_command
 from metalswarm.settings.secrets.saved_secrets import has_secrets, revealed
-
-__all__ = ["read_ahead", "read_revealed_state", "read_state"]
 
 _LOCK = threading.Lock()
 

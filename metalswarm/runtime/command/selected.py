@@ -4,8 +4,6 @@
 because Pulumi itself finds the Python environment of a project.
 """
 
-from __future__ import annotations
-
 import shlex
 import shutil
 import subprocess
@@ -20,8 +18,6 @@ from metalswarm.errors import SettingsError
 from metalswarm.paths import path_exists
 from metalswarm.runtime.command import cli_process
 from metalswarm.runtime.command.pulumi_cli import ask_pulumi
-
-__all__ = ["RUN", "for_stack", "full_name", "stack_of_command"]
 
 _SECONDS = 20
 

@@ -3,16 +3,12 @@
 Source: Pulumi, pkg/resource/deploy: deployment.go (UrnTargets) and step_generator.go.
 """
 
-from __future__ import annotations
-
 import csv
 import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import Any
-
-__all__ = ["Selection"]
 
 
 @dataclass(frozen=True)

@@ -3,16 +3,12 @@
 These are `pulumi refresh` and `pulumi destroy` without `--run-program`, and the first half of `pulumi up --refresh`.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 
 from metalswarm.errors import SettingsError
 from metalswarm.runtime.command.pulumi_cli import ask_pulumi
 from metalswarm.runtime.command.selected import full_name
-
-__all__ = ["read_config", "read_destroy_rule"]
 
 
 def read_config(stack: str, *, secrets: bool = True) -> dict[str, str]:

@@ -1,7 +1,5 @@
 """The members of all clusters before this run, which Pulumi shows only to their own resources."""
 
-from __future__ import annotations
-
 import json
 
 from metalswarm.features.contract import Member

@@ -3,8 +3,6 @@
 They are outputs of the component `SwarmCluster`. The engine stores those after each run, and shows no change for them.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import pulumi
@@ -13,8 +11,6 @@ from metalswarm.runtime.server import CONTENTS
 
 if TYPE_CHECKING:
     from metalswarm.components.internal.fleet import BuiltFleet
-
-__all__ = ["read_contents", "update_contents"]
 
 
 async def read_contents(built: BuiltFleet) -> dict[str, Any]:

@@ -1,7 +1,5 @@
 """The end of the program in `pulumi destroy`, before the engine deletes anything."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -26,13 +24,13 @@ from metalswarm.runtime.provider.partial import check_destroy
 from metalswarm.runtime.provider.stack_state import read_resources
 from metalswarm.runtime.server import DESTROY, SUMMARY
 from metalswarm.settings.codec import decode
-from metalswarm.settings.spec import DestroyRule, Fleet
+from metalswarm.settings.sections.limits import DestroyRule
+from metalswarm.settings.spec import Fleet
 from metalswarm.volumes.records.known import read_known
 
 if TYPE_CHECKING:
     from metalswarm.components.internal.fleet import BuiltFleet
 
-__all__ = ["describe_destroy"]
 
 _OUTPUTS = ("clusters", "contents", "hosts", "observed", "settings", "stacks")
 

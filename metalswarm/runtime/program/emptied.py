@@ -3,8 +3,6 @@
 The provider refuses those deletions too, but once for each resource, and not in a preview.
 """
 
-from __future__ import annotations
-
 from threading import Event
 
 import pulumi
@@ -13,8 +11,6 @@ from pulumi.runtime import stack as sdk
 from metalswarm.errors import SettingsError
 from metalswarm.runtime.command.cli_process import find_cli
 from metalswarm.runtime.program.exiting import exit_cleanly
-
-__all__ = ["hosts_registered", "refuse_emptied_program"]
 
 hosts_registered = Event()
 """Set when the program builds its plan, which every program with hosts does."""

@@ -8,8 +8,6 @@ Pulumi's script that runs a Python program has three faults that this module wor
 - It prints a traceback for the SIGINT with which the engine cancels the program.
 """
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import os
@@ -19,8 +17,6 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 import pulumi
-
-__all__ = ["exit_cleanly", "owns_process", "refuse_early_exit"]
 
 _SCRIPT = "pulumi-language-python-exec"
 # Tells the language host that the user has seen the reason.

@@ -1,7 +1,5 @@
 """Facts about the running program that the Pulumi SDK keeps private, and the end of a program that has failed."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Any
@@ -12,8 +10,6 @@ from pulumi.runtime.config import CONFIG, get_config_env
 from pulumi.runtime.mocks import MockMonitor
 
 from metalswarm.runtime.program.settle import drop_pending
-
-__all__ = ["end_after_error", "is_mocked", "is_protected", "parallel_operations", "run_values", "whole_config"]
 
 
 def is_mocked() -> bool:

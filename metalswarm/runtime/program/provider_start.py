@@ -1,7 +1,5 @@
 """Early start of the provider process, which imports its modules while the program does the same."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 from pathlib import Path
@@ -14,8 +12,6 @@ from pulumi.runtime.settings import get_monitor, get_project, get_stack
 
 from metalswarm.runtime.command.selected import RUN
 from metalswarm.runtime.server import LOAD
-
-__all__ = ["program_lock", "start_provider"]
 
 # By monitor, because the Automation API runs several programs in one process.
 _locks: dict[ResourceMonitorStub, Path] = {}

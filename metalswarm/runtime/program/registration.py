@@ -1,7 +1,5 @@
 """Registration of resources, except of those that depend on a failed one."""
 
-from __future__ import annotations
-
 import threading
 import time
 from typing import Any
@@ -11,8 +9,6 @@ from pulumi.runtime.settings import SETTINGS, get_monitor
 
 from metalswarm.cluster.rollout_state.registrations import Registrations
 from metalswarm.settings.secrets.saved_secrets import OURS
-
-__all__ = ["Skipped", "read_registrations", "skip_dependents"]
 
 # Far longer than the engine needs from a registration to its operation.
 _SILENT_SECONDS = 30.0

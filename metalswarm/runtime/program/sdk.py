@@ -1,14 +1,10 @@
 """Removal of the Pulumi SDK's debug lines, which slow down a program with hundreds of resources."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping
 from typing import Any
 
 import pulumi
-
-__all__ = ["VARIABLE", "trim"]
 
 VARIABLE = "METALSWARM_SDK_TRACE"
 

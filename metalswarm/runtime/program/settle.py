@@ -1,7 +1,5 @@
 """The end of the program: wait for all hosts, and report failed ones in one line each."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable
 from pathlib import Path
@@ -14,15 +12,12 @@ from pulumi.runtime.stack import Stack
 from metalswarm.cluster.rollout_state.registrations import RegistrationsFile
 from metalswarm.runtime.command.cli_process import find_cli
 from metalswarm.runtime.command.selected import for_stack
-from metalswarm.runtime.program.exiting import exit_cleanly
 from metalswarm.runtime.program.provider_start import program_lock
 from metalswarm.runtime.program.registration import Skipped, read_registrations
 from metalswarm.runtime.provider.presence import has_died, holding
 from metalswarm.runtime.provider.stall import note_path, read_note
 from metalswarm.runtime.server import SUMMARY
 from metalswarm.settings.data_folder import DataFolder
-
-__all__ = ["drop_pending", "register_last", "settle"]
 
 _LOOK_SECONDS = 1.0
 # The engine reports the failed operations of a dead server at once, so three quiet seconds mean the end.
@@ -52,7 +47,6 @@ async def settle(owner: str) -> None:
     :param owner: `project/stack`.
     :raises pulumi.RunError: a registration failed, or the provider process died.
     """
-    exit_cleanly()  # a program of release 0.1 calls this function itself
     manager = SETTINGS.rpc_manager
     provider = _Provider(owner)
     rpcs: list[asyncio.Future[Any]] = []

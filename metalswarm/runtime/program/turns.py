@@ -5,8 +5,6 @@ for workers. If such waits took all places of the engine, the awaited operation 
 the program until it has a place, and hosts begin in an order in which none waits for a later one.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterable
@@ -19,8 +17,6 @@ from pulumi.runtime.settings import SETTINGS
 from metalswarm.cluster.fleet_plan import last_resource
 from metalswarm.cluster.parallel import hosts_at_once, needed_operations, order_of_hosts
 from metalswarm.settings.spec import ClusterSpec, Fleet
-
-__all__ = ["take_turns"]
 
 
 def take_turns(fleet: Fleet) -> pulumi.ResourceOptions:

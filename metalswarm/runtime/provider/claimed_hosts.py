@@ -1,7 +1,5 @@
 """Servers that other stacks of the project use, as far as their stack files tell."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The consents of one run: those that the state has as used up, and those that this run uses up if it succeeds."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any
@@ -15,8 +13,6 @@ from metalswarm.settings.spec import Fleet
 
 if TYPE_CHECKING:
     from metalswarm.context import Context
-
-__all__ = ["Consents"]
 
 
 class Consents:

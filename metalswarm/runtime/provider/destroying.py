@@ -1,7 +1,5 @@
 """Looks at the living clusters: before `pulumi destroy` deletes them, and at the end of any other run."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -20,8 +18,6 @@ from metalswarm.volumes.records.known import read_known
 
 if TYPE_CHECKING:
     from metalswarm.context import Context
-
-__all__ = ["copy_consents", "look_at_clusters", "prepare_destroy"]
 
 
 def prepare_destroy(owner: str) -> None:

@@ -1,7 +1,5 @@
 """Removal of resources that a killed run has created and the settings do not want. The engine does not know them."""
 
-from __future__ import annotations
-
 from contextvars import copy_context
 from importlib import import_module
 
@@ -11,8 +9,6 @@ from metalswarm.machine.plan import DeleteReason
 from metalswarm.machine.unsaved import UnsavedChange, find_leftovers
 from metalswarm.parallel import in_background
 from metalswarm.runtime.provider.process import process
-
-__all__ = ["find", "hosts", "remove", "remove_others"]
 
 
 def find(owner: str, host: str) -> list[UnsavedChange]:

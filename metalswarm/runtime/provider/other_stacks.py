@@ -1,7 +1,5 @@
 """Comparison of the stack with the other stacks of its project, which the engine does not show to a provider."""
 
-from __future__ import annotations
-
 import subprocess
 import time
 from collections.abc import Sequence

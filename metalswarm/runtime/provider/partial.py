@@ -1,7 +1,5 @@
 """Guards for a run with `--target` or `--exclude`. The engine does not check the resources that it leaves out."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Sequence
 from functools import cache
@@ -18,8 +16,6 @@ from metalswarm.runtime.command.saved_state import read_revealed_state, read_sta
 from metalswarm.runtime.command.selection import Selection
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.secrets.saved_secrets import OURS
-
-__all__ = ["check_destroy", "guard_partial", "left_out_layers"]
 
 Handler = Callable[[Any, Any], Any]
 

@@ -8,8 +8,6 @@ If the program dies, the engine starts no new operations, but does not cancel th
 other hosts would wait until their deadlines. So the program holds a lock while it waits for its resources.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import threading
@@ -23,8 +21,6 @@ from metalswarm.local.local_processes import identity_of
 from metalswarm.paths import path_exists
 from metalswarm.runtime.command.cli_process import find_cli
 from metalswarm.runtime.provider.session import Session
-
-__all__ = ["Presence", "follow_program", "has_died", "holding"]
 
 _LOOK_SECONDS = 0.5
 _PROGRAM_DIED = (

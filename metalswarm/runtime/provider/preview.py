@@ -1,7 +1,5 @@
 """Changes that the engine has found in this run, for the summary at the end of a preview."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Collection
 from dataclasses import replace
@@ -24,8 +22,6 @@ from metalswarm.runtime.provider.claimed_hosts import find_claims
 from metalswarm.settings.codec import plain_values
 from metalswarm.settings.spec import Fleet
 from metalswarm.volumes.records.known import read_known
-
-__all__ = ["Preview"]
 
 
 class Preview:

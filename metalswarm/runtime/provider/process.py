@@ -3,8 +3,6 @@
 Pulumi unpickles a provider object for each resource class and gives it no context. So they all use `process`.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import threading
@@ -36,8 +34,6 @@ if TYPE_CHECKING:
     from metalswarm.machine.records import HostRecords
     from metalswarm.pki.authority import Authority
     from metalswarm.settings.access import Access
-
-__all__ = ["ProviderProcess", "process"]
 
 
 @dataclass
@@ -428,7 +424,7 @@ class ProviderProcess:
         from metalswarm.errors import PlanRefused, SettingsError
         from metalswarm.rollout.destroying import forbidden_destroy
         from metalswarm.runtime.command.stack_config import read_destroy_rule
-        from metalswarm.settings.spec import DestroyRule
+        from metalswarm.settings.sections.limits import DestroyRule
 
         if self.has_registered():
             return

@@ -4,8 +4,6 @@ A saved plan does not record that the replacement of a dependent resource drops 
 the update halfway, as a violation of the plan. So the new resource gets each such input, with its default value.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

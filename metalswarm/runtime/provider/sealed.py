@@ -1,7 +1,5 @@
 """Encryption of the journal's entries, which have the inputs of resources and thus the secrets among the settings."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os
@@ -17,7 +15,6 @@ from metalswarm.settings.secrets.seeds import Seeds, all_seeds
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-__all__ = ["seal", "unseal"]
 
 _NONCE = 12
 

@@ -1,7 +1,5 @@
 """Connection of the provider classes to the engine: cancellation, progress, warnings and the current resource."""
 
-from __future__ import annotations
-
 import sys
 import threading
 from collections.abc import Callable, Iterator
@@ -12,8 +10,6 @@ from metalswarm.logs.debug_log import hide_arguments
 from metalswarm.masking import keep_secret_settings, masked
 from metalswarm.runtime.command.selected import for_stack
 from metalswarm.settings.secrets.secrecy import Secrecy
-
-__all__ = ["Session"]
 
 Teller = Callable[[str | None, str], bool]
 

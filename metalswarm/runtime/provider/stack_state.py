@@ -1,7 +1,5 @@
 """Resources of the stack, which the engine does not show to a provider."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Any
 
@@ -12,16 +10,6 @@ from metalswarm.runtime.command.saved_state import read_revealed_state, read_sta
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.secrets.saved_secrets import OURS
 from metalswarm.settings.spec import OnLeave
-
-__all__ = [
-    "find_empty",
-    "has_swarm",
-    "may_reinstall",
-    "read_architecture",
-    "read_built",
-    "read_resources",
-    "read_stacks_state",
-]
 
 _MEMBERS = ("ConsulMember", "SwarmNode")
 

@@ -5,16 +5,12 @@ deleted. The program would wait forever. So the provider waits until no operatio
 project's ignored folder. The file is named after the stack, which allows only one update at a time.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-
-__all__ = ["Stalls", "note_path", "read_note"]
 
 # The engine needs only milliseconds between the end of one operation and the start of the next.
 _QUIET_SECONDS = 3.0

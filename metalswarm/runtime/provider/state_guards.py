@@ -5,8 +5,6 @@ deletes the old one, which is the same real thing. The provider notices this by 
 resource without its old inputs, although the state has it and no diff has asked for its replacement.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """SSH host keys of earlier runs, for hosts that are contacted before their own resources have passed a key on."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from functools import cached_property
 

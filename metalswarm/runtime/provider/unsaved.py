@@ -4,8 +4,6 @@ Without checkpoints, the engine writes the state at the end of a run. If the eng
 changes here. It repeats or undoes them, whatever the settings say by then.
 """
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Callable, Iterator, Mapping
@@ -36,8 +34,6 @@ from metalswarm.settings.secrets.saved_secrets import has_secrets
 from metalswarm.settings.secrets.seeds import Seeds
 from metalswarm.settings.spec import Fleet
 from metalswarm.wait import Run
-
-__all__ = ["Unsaved", "warnings"]
 
 
 class Unsaved:

@@ -1,7 +1,5 @@
 """Shutdown of the provider server, on a signal or when the engine ends."""
 
-from __future__ import annotations
-
 import os
 import select
 import signal
@@ -10,8 +8,6 @@ import threading
 from collections.abc import Callable
 
 from metalswarm.runtime.provider.process import process
-
-__all__ = ["Ending"]
 
 _SIGNALS = (signal.SIGINT, signal.SIGTERM)
 _GRACE = 0.8

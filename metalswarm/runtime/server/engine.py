@@ -1,14 +1,10 @@
 """Log messages to the Pulumi engine."""
 
-from __future__ import annotations
-
 import os
 import threading
 
 import grpc
 from pulumi.runtime.proto import engine_pb2, engine_pb2_grpc
-
-__all__ = ["EngineLog"]
 
 _TIMEOUT = 2.0
 

@@ -1,7 +1,5 @@
 """A gRPC interceptor that sets the current resource, handles Cancel and makes errors readable."""
 
-from __future__ import annotations
-
 import threading
 import time
 import traceback
@@ -21,8 +19,6 @@ from metalswarm.runtime.provider.partial import guard_partial
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.provider.state_guards import StateGuards
 from metalswarm.runtime.server.unfinished import Unfinished, known_of, trailer
-
-__all__ = ["RequestInterceptor", "error_text"]
 
 Functions = Mapping[str, Callable[[Mapping[str, Any]], Mapping[str, Any]]]
 

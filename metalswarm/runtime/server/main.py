@@ -4,8 +4,6 @@ The SDK's server handles 4 requests at a time, ignores Cancel and shows raw exce
 import. So `grpc.server` is wrapped first, to add more workers and an interceptor.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import runpy
@@ -32,8 +30,6 @@ from metalswarm.runtime.server.engine import EngineLog
 from metalswarm.runtime.server.interceptor import RequestInterceptor
 from metalswarm.settings.codec import decode
 from metalswarm.settings.secrets.secrecy import Secrecy
-
-__all__ = ["main", "wide_server", "workers"]
 
 _WORKERS = 256
 

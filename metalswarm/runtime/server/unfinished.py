@@ -5,8 +5,6 @@ would stay on the host. So the server reports the resource as created but not in
 The next run then updates or deletes it, even if its inputs are unchanged.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 
@@ -15,8 +13,6 @@ from google.protobuf.struct_pb2 import Struct
 from pulumi.runtime.proto import provider_pb2, status_pb2
 
 from metalswarm.cluster.diff import BEGUN
-
-__all__ = ["Unfinished", "known_of", "trailer"]
 
 
 class Unfinished(Exception):

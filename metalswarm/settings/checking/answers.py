@@ -1,7 +1,5 @@
 """Checks of answer files and cloud-config, as far as a preview can know what an installer accepts."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from difflib import get_close_matches
@@ -11,8 +9,6 @@ from urllib.parse import urlsplit
 import yaml
 
 from metalswarm.settings.sections.installation import Installer
-
-__all__ = ["ANSWERS", "check_answers", "check_cloud_config", "fill_answers"]
 
 ANSWERS = {
     "name": "the host's name",

@@ -1,7 +1,5 @@
 """Checks of the boot service, and what it does for each host."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Mapping
 from dataclasses import replace
@@ -15,25 +13,19 @@ from metalswarm.settings.checking.answers import check_answers, check_cloud_conf
 from metalswarm.settings.checking.layout_checks import check_layout, resolve_storage
 from metalswarm.settings.checking.media_checks import check_media_host, check_media_service
 from metalswarm.settings.models.boot_model import SYSTEMS, BootModel, SystemModel
-from metalswarm.settings.problems import Path, Problems, spell
+from metalswarm.settings.problems import Problems, spell
 from metalswarm.settings.reading.yaml_files import CloudConfigLoader, read_yaml
 from metalswarm.settings.sections.installation import BootMethod, BootSpec, Dhcp, InstallSpec, System
 from metalswarm.settings.sections.requirements import DiskSpec
 from metalswarm.settings.spec import HostFacts, PowerState, Purpose
+from metalswarm.settings.values.keys import Path
 
 if TYPE_CHECKING:
-    from metalswarm.settings.models.stack_model import DiskModel, HostIntent, PoolModel
+    from metalswarm.settings.models.hardware_model import DiskModel
+    from metalswarm.settings.models.stack_model import HostIntent, PoolModel
     from metalswarm.settings.reading.inventory import Inventory
     from metalswarm.settings.reading.parse import Intent
 
-__all__ = [
-    "check_boot",
-    "is_installed_over_ssh",
-    "resolve_boot",
-    "resolve_install",
-    "resolve_systems",
-    "with_boot_files",
-]
 
 _HERE = "here"
 _WITH_ENGINE = (Purpose.SWARM, Purpose.DOCKER)

@@ -1,7 +1,5 @@
 """Checks between the parts of the settings: hosts and pools, pools and clusters, ports and networks."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
@@ -13,7 +11,7 @@ from metalswarm.settings.models.hooks import HookModel
 from metalswarm.settings.models.stack_model import OVERRIDES, ClusterModel, HostIntent, PoolModel
 from metalswarm.settings.models.tuning import HOOK as TUNING
 from metalswarm.settings.models.tuning import PROFILES
-from metalswarm.settings.problems import REMOVE, Path, Problems
+from metalswarm.settings.problems import REMOVE, Problems
 from metalswarm.settings.reading.inventory import Inventory
 from metalswarm.settings.reading.parse import Intent
 from metalswarm.settings.spec import (
@@ -28,17 +26,7 @@ from metalswarm.settings.spec import (
     PowerState,
     Purpose,
 )
-from metalswarm.settings.values.keys import is_given
-
-__all__ = [
-    "chassis_settings",
-    "check",
-    "check_availability",
-    "check_kept",
-    "ports_in_use",
-    "purpose_of",
-    "restores_on",
-]
+from metalswarm.settings.values.keys import Path, is_given
 
 
 def check_kept(name: str, pool: PoolModel, purpose: Purpose | None, intent: Intent, problems: Problems) -> None:

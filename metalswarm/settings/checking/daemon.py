@@ -1,18 +1,15 @@
 """Rules for the keys of daemon.json that the settings may have."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from metalswarm.settings.checking.networks import wrong_keys
 from metalswarm.settings.models.tuning import PROFILES
-from metalswarm.settings.problems import REMOVE, Path, Problems
+from metalswarm.settings.problems import REMOVE, Problems
+from metalswarm.settings.values.keys import Path
 
 if TYPE_CHECKING:  # `swarm_conflicts` is for operations too, which need no models
     from metalswarm.settings.reading.parse import Intent
-
-__all__ = ["check_daemon", "swarm_conflicts"]
 
 
 # Keys that Metalswarm sets.

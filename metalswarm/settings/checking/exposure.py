@@ -1,14 +1,10 @@
 """Hosts with public addresses, whose cluster gets a private network without a setting."""
 
-from __future__ import annotations
-
 from ipaddress import ip_network
 
 from metalswarm.settings.access import Access
 from metalswarm.settings.checking.networks import parse_address
 from metalswarm.settings.sections.layout import NetworkSpec, addresses_of
-
-__all__ = ["has_public_address", "is_public"]
 
 # They stand for public addresses in examples (RFC 5737 and RFC 3849).
 _EXAMPLES = tuple(map(ip_network, ("192.0.2.0/24", "198.51.100.0/24", "203.0.113.0/24", "2001:db8::/32")))

@@ -1,7 +1,5 @@
 """Checks of a pool's `storage`, `network` and `bios`, and what they mean for each host."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -10,16 +8,17 @@ from metalswarm.settings.access import BmcProtocol
 from metalswarm.settings.checking.link_checks import check_networks
 from metalswarm.settings.checking.links import exact_count
 from metalswarm.settings.models.boot_model import SYSTEMS
-from metalswarm.settings.problems import Path, Problems
+from metalswarm.settings.problems import Problems
 from metalswarm.settings.sections.layout import StorageSpec
 from metalswarm.settings.sections.requirements import Amount, DiskSpec
+from metalswarm.settings.values.keys import Path
 
 if TYPE_CHECKING:
-    from metalswarm.settings.models.stack_model import PoolModel, StorageModel
+    from metalswarm.settings.models.hardware_model import StorageModel
+    from metalswarm.settings.models.stack_model import PoolModel
     from metalswarm.settings.reading.inventory import Inventory
     from metalswarm.settings.reading.parse import Intent
 
-__all__ = ["check_layout", "resolve_storage"]
 
 # Prefixes of the built-in systems that can have each key. The boot service checks other images.
 _SUPPORTED = {"storage": ("debian-",), "network": ("debian-", "ubuntu-")}

@@ -1,7 +1,5 @@
 """Checks of a pool's `network`."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Iterator, Mapping
@@ -15,17 +13,18 @@ import yaml
 from metalswarm.settings.checking.links import address_in, links_in_order, nics_of, selector_of
 from metalswarm.settings.checking.networks import overlays
 from metalswarm.settings.checking.routing_checks import INSIDE_OR_ON_LINK, RoutingChecks
-from metalswarm.settings.models.stack_model import ClusterModel, HostNetworkModel, LinkModel, PoolModel, VlanModel
-from metalswarm.settings.problems import Path, Problems
+from metalswarm.settings.models.hardware_model import HostNetworkModel, LinkModel, VlanModel
+from metalswarm.settings.models.stack_model import ClusterModel, PoolModel
+from metalswarm.settings.problems import Problems
 from metalswarm.settings.sections.layout import BOND, TAGGED
 from metalswarm.settings.sections.requirements import NicSpec
 from metalswarm.settings.sections.swarm import SwarmSpec
+from metalswarm.settings.values.keys import Path
 
 if TYPE_CHECKING:
     from metalswarm.settings.reading.inventory import Inventory
     from metalswarm.settings.reading.parse import Intent
 
-__all__ = ["Part", "check_networks", "parts_of"]
 
 _TAKEN_NAMES = re.compile(rf"{BOND}|(lan|lo|docker|eth|eno)\d*|en[psx]\d\w*|docker_gwbridge")
 # Names that other tools give to a VLAN, with its id.

@@ -3,8 +3,6 @@
 A certain one stops the update. A probable one, which can also be part of a working configuration, gets a warning.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -13,13 +11,12 @@ from ipaddress import IPv4Network, ip_address, ip_interface
 from metalswarm.settings.checking.link_checks import Part, parts_of
 from metalswarm.settings.checking.links import ANY_CARD, address_in, selector_of
 from metalswarm.settings.checking.networks import bridges
-from metalswarm.settings.models.stack_model import HostNetworkModel
-from metalswarm.settings.problems import Path, Problems
+from metalswarm.settings.models.hardware_model import HostNetworkModel
+from metalswarm.settings.problems import Problems
 from metalswarm.settings.reading.parse import Intent
 from metalswarm.settings.sections.layout import BOND, TAGGED
 from metalswarm.settings.spec import Fleet, HostSpec
-
-__all__ = ["network_warnings"]
+from metalswarm.settings.values.keys import Path
 
 # Names that the kernel, systemd and biosdevname give to cards.
 _CARD = re.compile(r"(eth|em|ib)\d+|(en|ib)[adiopsvPX]\d\w*|enx[0-9a-f]{12}|p\d+p\d+")

@@ -1,18 +1,14 @@
 """The network of each host, from the `network` of its pool."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from ipaddress import IPv4Network, ip_address, ip_network
 
 from metalswarm.settings.access import Access
 from metalswarm.settings.models.boot_model import BootModel
-from metalswarm.settings.models.stack_model import HostNetworkModel, LinkModel, VlanModel
+from metalswarm.settings.models.hardware_model import HostNetworkModel, LinkModel, VlanModel
 from metalswarm.settings.sections.layout import Ipv6Spec, LinkSpec, NetworkSpec, Route, VlanSpec
 from metalswarm.settings.sections.requirements import Amount, NicSpec
-
-__all__ = ["ANY_CARD", "address_in", "exact_count", "links_in_order", "nics_of", "resolve_network", "selector_of"]
 
 ANY_CARD = NicSpec()
 """Result of :func:`selector_of` for a link that all cards match."""

@@ -1,22 +1,19 @@
 """Checks of `boot.method: media`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from metalswarm.settings.access import BmcProtocol
 from metalswarm.settings.models.boot_model import BootModel
-from metalswarm.settings.problems import Path, Problems, spell
+from metalswarm.settings.problems import Problems, spell
 from metalswarm.settings.sections.installation import BootMethod
 from metalswarm.settings.sections.layout import Bond
 from metalswarm.settings.spec import FirmwareMode, HostFacts, OnLeave
+from metalswarm.settings.values.keys import Path
 
 if TYPE_CHECKING:
     from metalswarm.settings.models.stack_model import PoolModel
     from metalswarm.settings.reading.parse import Intent
-
-__all__ = ["check_media_host", "check_media_service"]
 
 
 def check_media_service(path: Path, boot: BootModel, earlier: Mapping[Path, BootModel], problems: Problems) -> None:

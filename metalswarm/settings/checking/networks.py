@@ -3,28 +3,14 @@
 Source: moby 20.10.24 and 29, libnetwork: ipamutils/utils.go, netutils/utils_linux.go and ipams/defaultipam.
 """
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
 from typing import Any
 
-from metalswarm.settings.spec import EngineRule, Fleet, HostSpec, SwarmSpec
-
-__all__ = [
-    "Bridge",
-    "Conflict",
-    "bridges",
-    "free_address_pool",
-    "free_pools",
-    "network_conflicts",
-    "overlays",
-    "parse_address",
-    "wrong_keys",
-]
-
+from metalswarm.settings.sections.swarm import SwarmSpec
+from metalswarm.settings.spec import EngineRule, Fleet, HostSpec
 
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 Address = ipaddress.IPv4Address | ipaddress.IPv6Address

@@ -1,7 +1,5 @@
 """Checks of the inventory's address, the routes and the IPv6 addresses in a pool's `network`."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Interface, IPv4Network, ip_address, ip_network
@@ -11,11 +9,10 @@ from metalswarm.settings.checking.links import address_in, resolve_network
 from metalswarm.settings.models.boot_model import BootModel
 from metalswarm.settings.models.hardware_model import HostNetworkModel, LinkModel, VlanModel
 from metalswarm.settings.models.routing_model import Ipv6Model, RouteModel
-from metalswarm.settings.problems import Path, Problems, spell
+from metalswarm.settings.problems import Problems, spell
 from metalswarm.settings.sections.installation import BootMethod, Dhcp
 from metalswarm.settings.sections.layout import NetworkSpec
-
-__all__ = ["INSIDE_OR_ON_LINK", "RoutingChecks"]
+from metalswarm.settings.values.keys import Path
 
 INSIDE_OR_ON_LINK = "an address inside, or `on_link: true` for a router outside the subnet"
 

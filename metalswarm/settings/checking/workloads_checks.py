@@ -1,15 +1,12 @@
 """Checks of a cluster's `workloads` for what Compose files would read in another way."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
 from metalswarm.settings.models.workloads_model import WorkloadsModel
-from metalswarm.settings.problems import Path, Problems
-
-__all__ = ["check_workloads"]
+from metalswarm.settings.problems import Problems
+from metalswarm.settings.values.keys import Path
 
 _OTHER_WAY = "or a Compose file in `stacks`"
 

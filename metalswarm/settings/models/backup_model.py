@@ -1,7 +1,5 @@
 """The key `backup` of a cluster as the user writes it, and the choice of the keepers where it names none."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Annotated, Any
@@ -9,12 +7,11 @@ from typing import Annotated, Any
 from pydantic import Field
 
 from metalswarm.settings.models.inventory_model import Model
+from metalswarm.settings.sections.swarm import BackupSpec
 from metalswarm.settings.sections.volume_backups import PERIODS, VolumeBackups
-from metalswarm.settings.spec import BackupSpec, ClusterSpec, HostSpec
+from metalswarm.settings.spec import ClusterSpec, HostSpec
 from metalswarm.settings.values.fields import Duration, Flag, HostKey, Line, Port, Positive, Profile, Size, is_name
 from metalswarm.settings.values.rules import Rules, problem
-
-__all__ = ["BackupModel", "resolve_backup"]
 
 _NONE = "none"
 _URL = r"((s3|rest):https?://|sftp://\w[\w.-]*@)(\w[\w.-]*|\[[0-9a-f:]+\])(:\d{1,5})?/[\w./~-]*"

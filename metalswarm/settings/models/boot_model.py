@@ -1,7 +1,5 @@
 """Models of the boot service, and of the systems that it installs."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Annotated, Self
@@ -13,8 +11,6 @@ from metalswarm.settings.models.inventory_model import Model
 from metalswarm.settings.sections.installation import LOOPBACK, BootMethod, Dhcp, Installer, System
 from metalswarm.settings.values.fields import Address, Cidr, Interface, Name, Url, is_private
 from metalswarm.settings.values.rules import Rules, problem
-
-__all__ = ["SYSTEMS", "BootModel", "SystemModel"]
 
 
 def _digest(value: str) -> str:

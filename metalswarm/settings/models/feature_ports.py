@@ -1,7 +1,5 @@
 """Ports that host features need. `ports.py` of a feature has the function `needed_ports(fleet, host)`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from metalswarm.settings.models.features import feature_modules

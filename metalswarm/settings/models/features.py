@@ -8,8 +8,6 @@ for a host that does not get the feature.
 A feature whose key is elsewhere, or names hosts outside its cluster, has `assign_roles(fleet, problems)` in `roles.py`.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import cache
 from importlib import import_module

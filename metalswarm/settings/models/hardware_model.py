@@ -1,7 +1,5 @@
 """Disks, network cards and requirements of hosts, as the user writes them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import asdict
@@ -31,17 +29,6 @@ from metalswarm.settings.values.fields import (
     size_of,
 )
 from metalswarm.settings.values.rules import Rules, problem
-
-__all__ = [
-    "DiskModel",
-    "HostNetworkModel",
-    "LinkModel",
-    "NicModel",
-    "ReadyModel",
-    "StorageModel",
-    "VlanModel",
-    "resolve_ready",
-]
 
 _KEYS = ("exactly", "at_least", "at_most")
 _MOST = 1_000_000

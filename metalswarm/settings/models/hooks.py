@@ -1,7 +1,5 @@
 """Hooks: commands that run when a host is ready, after it joins its cluster, or before it leaves."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Any, Literal, Self
 
@@ -13,8 +11,6 @@ from metalswarm.settings.models.tuning import TuningModel, tuning_hook
 from metalswarm.settings.spec import HookSpec, Moment
 from metalswarm.settings.values.fields import Duration, Flag, Name, Profile
 from metalswarm.settings.values.rules import Rules, problem
-
-__all__ = ["HookModel", "Hooks", "find_hook", "resolve_hooks"]
 
 _NONE = "none"
 

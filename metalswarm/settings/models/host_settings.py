@@ -1,7 +1,5 @@
 """Settings that hosts get. Each has one entry here, with the commands that read and change it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -11,8 +9,6 @@ from pydantic import Field, create_model
 
 from metalswarm.settings.models.inventory_model import Model
 from metalswarm.settings.values.rules import Rules, problem
-
-__all__ = ["SETTINGS", "HostSetting", "HostSettingsModel"]
 
 
 @dataclass(frozen=True)

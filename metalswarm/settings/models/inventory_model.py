@@ -1,7 +1,5 @@
 """The inventory file as the user writes it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from pydantic import BaseModel, ConfigDict, Field, GetJsonSchemaHandler, model_validator
@@ -28,20 +26,6 @@ from metalswarm.settings.values.fields import (
     Uuid,
 )
 from metalswarm.settings.values.rules import describe_keys, problem
-
-__all__ = [
-    "BmcDefaults",
-    "BmcModel",
-    "Defaults",
-    "HostModel",
-    "InventoryModel",
-    "JumpModel",
-    "Model",
-    "RackModel",
-    "SshDefaults",
-    "SshModel",
-]
-
 
 _NO_BMC = ("none", "no")
 

@@ -1,7 +1,5 @@
 """Static routes and IPv6 addresses in a pool's `network`, as the user writes them."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from ipaddress import IPv6Interface, ip_address, ip_network
 from typing import Annotated, Any
@@ -11,8 +9,6 @@ from pydantic import model_validator
 from metalswarm.settings.models.inventory_model import Model
 from metalswarm.settings.values.fields import Address, Name
 from metalswarm.settings.values.rules import Rules, problem
-
-__all__ = ["Ipv4Router", "Ipv6Model", "PlainAddress", "RouteModel"]
 
 
 def _plain(address: str) -> str:

@@ -1,7 +1,5 @@
 """The fleet document as the user writes it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Annotated, Any, Literal, Self
@@ -15,12 +13,8 @@ from metalswarm.settings.models.features import ClusterFeatures, PoolFeatures, S
 from metalswarm.settings.models.hardware_model import (
     DiskModel,
     HostNetworkModel,
-    LinkModel,
-    NicModel,
     ReadyModel,
     StorageModel,
-    VlanModel,
-    resolve_ready,
 )
 from metalswarm.settings.models.hooks import HookModel, Hooks
 from metalswarm.settings.models.host_settings import HostSettingsModel
@@ -28,27 +22,24 @@ from metalswarm.settings.models.inventory_model import Model
 from metalswarm.settings.models.tuning import TuningModel
 from metalswarm.settings.models.workloads_model import WorkloadsModel
 from metalswarm.settings.sections.artifact import Download, Sha256, Version, check_download
-from metalswarm.settings.sections.docker import DockerStack, StackName
+from metalswarm.settings.sections.docker import DockerSpec, DockerStack, StackName
 from metalswarm.settings.sections.fencing import Fence
 from metalswarm.settings.sections.https import HttpsSpec
+from metalswarm.settings.sections.limits import Deadlines, Limits
 from metalswarm.settings.sections.private_network import PrivateNetworkSetting
 from metalswarm.settings.sections.renamed import Renamed
+from metalswarm.settings.sections.swarm import Identity, SwarmSpec
 from metalswarm.settings.spec import (
     Availability,
-    Deadlines,
-    DockerSpec,
     EngineRule,
     FirmwareMode,
-    Identity,
     LastingBoot,
-    Limits,
     ManagerDriver,
     OnLeave,
     OnStuck,
     PowerRestore,
     PowerState,
     Purpose,
-    SwarmSpec,
 )
 from metalswarm.settings.values.fields import (
     Flag,
@@ -66,24 +57,6 @@ from metalswarm.settings.values.fields import (
     word_of_switch,
 )
 from metalswarm.settings.values.rules import Rules, problem
-
-__all__ = [
-    "OVERRIDES",
-    "ClusterModel",
-    "ConsulModel",
-    "DiskModel",
-    "FleetModel",
-    "HostIntent",
-    "HostNetworkModel",
-    "LinkModel",
-    "ManagerModel",
-    "NicModel",
-    "PoolModel",
-    "ReadyModel",
-    "StorageModel",
-    "VlanModel",
-    "resolve_ready",
-]
 
 
 def _bios_value(value: Any) -> Any:

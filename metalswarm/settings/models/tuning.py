@@ -1,7 +1,5 @@
 """Tuning profiles: kernel settings, which a hook applies, and keys for daemon.json."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from enum import StrEnum
@@ -13,8 +11,6 @@ from metalswarm.settings.models.inventory_model import Model
 from metalswarm.settings.spec import HookSpec, Moment
 from metalswarm.settings.values.fields import Line
 from metalswarm.settings.values.rules import Rules, problem
-
-__all__ = ["HOOK", "PROFILES", "TuningModel", "tuning_hook"]
 
 HOOK = "tuning"
 """Name of the hook that applies a profile. Each host has one profile at most."""

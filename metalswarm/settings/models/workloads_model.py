@@ -4,8 +4,6 @@ Docker checks them. The models name the keys for the JSON schema, and turn value
 into those of Compose.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping
 from typing import Annotated, Any
@@ -16,8 +14,6 @@ from pydantic_core import PydanticCustomError
 from metalswarm.settings.models.inventory_model import Model
 from metalswarm.settings.values.fields import is_name, size_of
 from metalswarm.settings.values.rules import Rules, as_written, problem
-
-__all__ = ["WorkloadsModel"]
 
 
 def _duration(value: Any) -> Any:

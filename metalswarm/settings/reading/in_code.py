@@ -1,7 +1,5 @@
 """Settings that the program gives in place of the stack file."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from pathlib import Path
@@ -10,8 +8,6 @@ from typing import Any
 from metalswarm.errors import SettingsError
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.reading.parse import merge, with_includes
-
-__all__ = ["COMPONENT_TYPE", "gives_hosts", "swarm_document", "whole_document"]
 
 COMPONENT_TYPE = "metalswarm:program:"
 """Beginning of the type of a DockerHost, ConsulCluster, SwarmCluster or StackEngine that a program creates."""

@@ -1,7 +1,5 @@
 """Fleet document of a program with the components DockerHost, ConsulCluster, SwarmCluster and StackEngine."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, fields
@@ -11,9 +9,7 @@ from typing import Any
 from metalswarm.errors import SettingsError
 from metalswarm.settings.models.inventory_model import HostModel
 from metalswarm.settings.models.stack_model import HostIntent, PoolModel
-from metalswarm.settings.spec import SwarmSpec
-
-__all__ = ["Declared", "Kind", "components_document"]
+from metalswarm.settings.sections.swarm import SwarmSpec
 
 
 class Kind(StrEnum):

@@ -1,7 +1,5 @@
 """Reading and checking of inventory files."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Callable, Hashable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
@@ -23,9 +21,6 @@ from metalswarm.settings.reading.parse import read_entries, read_section
 from metalswarm.settings.reading.yaml_files import read_yaml
 from metalswarm.settings.spec import HostFacts
 from metalswarm.settings.values.identifiers import serial_key, uuid_key
-
-__all__ = ["MOST_HOSTS", "Inventory", "bmc_defaults", "read_bmc", "read_inventory", "read_racks"]
-
 
 MOST_HOSTS = 10_000
 """Largest number of hosts in the inventory of a stack."""

@@ -1,7 +1,5 @@
 """Parsing of settings: merged includes, and the models of all sections."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -12,33 +10,19 @@ from pydantic import BaseModel, TypeAdapter, ValidationError
 
 from metalswarm.settings.models.boot_model import BootModel, SystemModel
 from metalswarm.settings.models.features import CONFIGS, feature_values
+from metalswarm.settings.models.hardware_model import ReadyModel
 from metalswarm.settings.models.hooks import HookModel
 from metalswarm.settings.models.host_settings import HostSettingsModel
-from metalswarm.settings.models.stack_model import (
-    ClusterModel,
-    FleetModel,
-    HostIntent,
-    PoolModel,
-    ReadyModel,
-)
+from metalswarm.settings.models.stack_model import ClusterModel, FleetModel, HostIntent, PoolModel
 from metalswarm.settings.models.tuning import TuningModel
-from metalswarm.settings.problems import Path, Problems
+from metalswarm.settings.problems import Problems
 from metalswarm.settings.reading.yaml_files import TIME, read_yaml
 from metalswarm.settings.sections.artifact import Artifact, Download
+from metalswarm.settings.sections.docker import DockerSpec
+from metalswarm.settings.sections.limits import Deadlines, Limits
 from metalswarm.settings.sections.renamed import Renamed
-from metalswarm.settings.spec import Deadlines, DockerSpec, Limits
 from metalswarm.settings.values.fields import Name
-from metalswarm.settings.values.keys import is_given
-
-__all__ = [
-    "Intent",
-    "check_text",
-    "merge",
-    "read_entries",
-    "read_intent",
-    "read_section",
-    "with_includes",
-]
+from metalswarm.settings.values.keys import Path, is_given
 
 
 def merge(under: Mapping[str, Any], over: Mapping[str, Any]) -> dict[str, Any]:

@@ -1,13 +1,10 @@
 """Entries of the settings that stop an update. Every other command works as if they were not there."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 
-from metalswarm.settings.problems import REMOVE, Path, Problems
-
-__all__ = ["UNKNOWN", "without_unapplied"]
+from metalswarm.settings.problems import REMOVE, Problems
+from metalswarm.settings.values.keys import Path
 
 UNKNOWN = "<unknown to adopt>"
 """Stands for a setting that the hosts have, and that `metalswarm adopt` cannot rebuild."""

@@ -1,8 +1,5 @@
 """YAML files of the user: their text, repeated keys, and the cause where one cannot be read."""
 
-from __future__ import annotations
-
-import codecs
 import re
 from pathlib import Path
 from typing import Any
@@ -12,24 +9,6 @@ import yaml
 from metalswarm.errors import SettingsError
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.values.rules import Converted, Shortened
-
-__all__ = [
-    "MARKS",
-    "TIME",
-    "CloudConfigLoader",
-    "ForeignLoader",
-    "RepeatedKeys",
-    "SettingsLoader",
-    "StackLoader",
-    "check_depth",
-    "decode",
-    "explain",
-    "load_yaml",
-    "read_yaml",
-]
-
-MARKS = {codecs.BOM_UTF8: "utf-8", codecs.BOM_UTF16_LE: "utf-16-le", codecs.BOM_UTF16_BE: "utf-16-be"}
-"""Encodings by the byte order mark at the start of a file."""
 
 TIME = re.compile(r"\d{4}-\d\d?-\d\d? \d\d:\d\d:\d\d(\.\d+)? [-+]\d{4} \S+")
 """Text that Pulumi makes of a time without quotes in a stack file."""
@@ -48,11 +27,10 @@ def decode(content: bytes) -> str:
 
     :raises SettingsError: it is no text, with the line.
     """
-    mark, encoding = next(((mark, name) for mark, name in MARKS.items() if content.startswith(mark)), (b"", "utf-8"))
     try:
-        return content[len(mark) :].decode(encoding)
+        return content.decode("utf-8-sig")
     except UnicodeDecodeError as error:
-        line = content[: len(mark) + error.start].count(b"\n") + 1
+        line = error.object[: error.start].count(b"\n") + 1
         raise SettingsError([f"line {line}: is not text in UTF-8; allowed: save the file as UTF-8"]) from None
 
 

@@ -1,7 +1,5 @@
 """Secrets by profile, from the stack's secret configuration or the environment. They are read only when needed."""
 
-from __future__ import annotations
-
 import base64
 import binascii
 import json
@@ -18,9 +16,6 @@ from metalswarm.paths import is_file
 from metalswarm.settings.secrets.seeds import seed_name, store_seed
 from metalswarm.settings.secrets.ssh_login import SshLogin, has_passphrase
 from metalswarm.settings.spec import Fleet
-
-__all__ = ["SEED_BYTES", "BmcLogin", "Credentials", "correction", "secret_names", "setup_commands"]
-
 
 SEED_BYTES = 32
 

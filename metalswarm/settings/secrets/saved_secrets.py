@@ -1,12 +1,8 @@
 """Secret inputs and outputs of Metalswarm's resources in the output of `pulumi stack export`."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any
-
-__all__ = ["OURS", "has_secrets", "revealed"]
 
 OURS = "pulumi-python:dynamic/metalswarm:"
 """Beginning of the type of each resource that has a provider in Metalswarm."""

@@ -1,7 +1,5 @@
 """Settings that the user has given as secrets: arguments of components, and encrypted values in `metalswarm:fleet`."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator, Mapping
@@ -9,8 +7,6 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from metalswarm.masking import BY_CHANCE, UNNAMED, Mask
-
-__all__ = ["NAMES", "Secrecy", "secure_values"]
 
 NAMES = ("owner", "host", "hook", "cluster", "authority")
 """Inputs that say which resource it is. They are never secret, because URNs and ids have them too."""

@@ -4,8 +4,6 @@ Each seed has its own range of rotation numbers, above those of the seed before.
 rotation of every secret, and skips the next CA of the old seed, which hosts already trust.
 """
 
-from __future__ import annotations
-
 from dataclasses import astuple
 
 from metalswarm.errors import SettingsError

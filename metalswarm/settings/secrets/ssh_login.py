@@ -1,12 +1,8 @@
 """The content of an SSH profile: a private key, or public keys whose private keys are in the user's agent."""
 
-from __future__ import annotations
-
 import base64
 import re
 from dataclasses import dataclass, field
-
-__all__ = ["AUTHORITY", "SshLogin", "has_passphrase"]
 
 AUTHORITY = "cert-authority "
 """Start of a line with the key of a CA, as in authorized_keys."""

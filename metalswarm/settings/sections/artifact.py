@@ -1,7 +1,5 @@
 """Files that hosts download."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 from typing import Annotated, Any
@@ -9,8 +7,6 @@ from urllib.parse import urlsplit
 
 from metalswarm.settings.values.fields import Url, is_private
 from metalswarm.settings.values.rules import Rules, Setting, problem
-
-__all__ = ["Artifact", "Download", "Sha256", "Version", "arm64_url", "check_download"]
 
 
 def _sha256(value: str) -> str:

@@ -1,12 +1,8 @@
 """The Consul release that hosts get without a setting, and the changes of release that its vendor supports."""
 
-from __future__ import annotations
-
 import re
 
 from metalswarm.settings.sections.artifact import Artifact
-
-__all__ = ["BUILT_IN", "unsupported_change", "version_numbers"]
 
 # Source of the digests: the vendor's repository hashicorp/homebrew-tap, Formula/consul.rb at commit eda2922.
 BUILT_IN = Artifact(

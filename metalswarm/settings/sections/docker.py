@@ -1,7 +1,5 @@
 """Settings of the Docker Engine, and of Docker stacks."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -16,7 +14,6 @@ if TYPE_CHECKING:
     from pydantic.json_schema import JsonSchemaValue
     from pydantic_core import CoreSchema
 
-__all__ = ["DATA_ROOT", "DockerSpec", "DockerStack", "DockerStackSpec", "StackName"]
 
 DATA_ROOT = "/var/lib/docker"
 """Folder of an engine's data, unless daemon.json has `data-root`."""

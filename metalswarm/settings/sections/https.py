@@ -1,7 +1,5 @@
 """Settings of a cluster's HTTPS proxy and its certificates."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from typing import Annotated
@@ -9,8 +7,6 @@ from typing import Annotated
 from metalswarm.settings.sections.artifact import Download
 from metalswarm.settings.values.fields import Cidr, Line, Profile, Url
 from metalswarm.settings.values.rules import Rules, Setting, as_written, problem
-
-__all__ = ["LETS_ENCRYPT", "DnsChallenge", "HttpsSpec", "OwnCertificate"]
 
 LETS_ENCRYPT = "https://acme-v02.api.letsencrypt.org/directory"
 

@@ -1,7 +1,5 @@
 """Limits of one run, and its deadlines."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, fields
 from enum import StrEnum
@@ -10,8 +8,6 @@ from typing import Annotated
 from metalswarm.settings.values.fields import Duration, Name, Positive, is_name
 from metalswarm.settings.values.rules import Rules, Setting, problem
 from metalswarm.wait import Limit
-
-__all__ = ["Deadlines", "DestroyRule", "Limits"]
 
 
 class DestroyRule(StrEnum):

@@ -1,7 +1,5 @@
 """The private network of a cluster, and the address that it gives to each host."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
@@ -17,7 +15,6 @@ if TYPE_CHECKING:
     from pydantic.json_schema import JsonSchemaValue
     from pydantic_core import CoreSchema
 
-__all__ = ["INTERFACE", "PrivateNetwork", "PrivateNetworkSetting"]
 
 INTERFACE = "metalswarm0"
 _SMALLEST = 28

@@ -4,8 +4,6 @@ Hosts, services, volumes, backups and the data directory carry the first name of
 network or a volume, so they keep that name.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from typing import Annotated

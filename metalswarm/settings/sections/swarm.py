@@ -1,7 +1,5 @@
 """Settings of a swarm, its secrets and its backups."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Annotated
 
@@ -9,8 +7,6 @@ from metalswarm.settings.codec import LOCAL
 from metalswarm.settings.sections.volume_backups import VolumeBackups
 from metalswarm.settings.values.fields import Cidr, Flag, Interface, Mtu, Port, Positive
 from metalswarm.settings.values.rules import Rules, Setting
-
-__all__ = ["BackupSpec", "Identity", "SwarmSpec"]
 
 
 @dataclass(frozen=True)

@@ -1,12 +1,8 @@
 """The volume backups of a cluster, as resources and the state have them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from urllib.parse import urlsplit
-
-__all__ = ["PERIODS", "BackupRole", "StateRole", "VolumeBackups"]
 
 PERIODS = {"hourly": "1h", "daily": "24h", "weekly": "168h"}
 

@@ -1,7 +1,5 @@
 """Types of values in the settings, with their checks and normal forms."""
 
-from __future__ import annotations
-
 import base64
 import binascii
 import ipaddress
@@ -12,42 +10,6 @@ from typing import Annotated, Any
 from urllib.parse import urlsplit
 
 from metalswarm.settings.values.rules import Rules, as_written, problem
-
-__all__ = [
-    "RESERVED_LABELS",
-    "Address",
-    "Cidr",
-    "Duration",
-    "Endpoint",
-    "Fingerprint",
-    "Flag",
-    "Folder",
-    "HostKey",
-    "Interface",
-    "KeySource",
-    "LabelKey",
-    "LabelValue",
-    "Line",
-    "Login",
-    "Mac",
-    "Mtu",
-    "Name",
-    "Natural",
-    "Port",
-    "Positive",
-    "Profile",
-    "Reason",
-    "Serial",
-    "Size",
-    "Text",
-    "Url",
-    "Uuid",
-    "is_name",
-    "is_private",
-    "size_of",
-    "word_of_switch",
-]
-
 
 RESERVED_LABELS = "metalswarm."
 """Prefix of the node labels that Metalswarm sets for itself."""

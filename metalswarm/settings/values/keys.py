@@ -1,7 +1,5 @@
 """Keys of the settings: the known ones, the right map for an unknown one, and keys that are written as a path."""
 
-from __future__ import annotations
-
 import dataclasses
 import re
 import types
@@ -13,8 +11,6 @@ from typing import Any
 from pydantic import BaseModel
 
 from metalswarm.settings.values.rules import Setting
-
-__all__ = ["Path", "contradictions", "destinations", "is_given", "keys_at", "nested"]
 
 Path = tuple[str | int, ...]
 

@@ -3,8 +3,6 @@
 Resources use the same classes without pydantic, which is imported only to read settings.
 """
 
-from __future__ import annotations
-
 import inspect
 import re
 from collections.abc import Callable, Iterator, Mapping
@@ -14,8 +12,6 @@ if TYPE_CHECKING:
     from pydantic import GetJsonSchemaHandler
     from pydantic.json_schema import JsonSchemaValue
     from pydantic_core import CoreSchema, PydanticCustomError
-
-__all__ = ["Converted", "Rewritten", "Rules", "Setting", "Shortened", "as_written", "describe_keys", "problem"]
 
 
 def problem(what: str, allowed: str, *, shown: bool = True) -> PydanticCustomError:

@@ -1,7 +1,5 @@
 """Edits in the text of a YAML file. Comments, order and everything else stay as they are."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -10,8 +8,6 @@ import yaml
 
 from metalswarm.errors import SettingsError
 from metalswarm.settings.writing.render import inline, scalar
-
-__all__ = ["change_values", "child", "has_value", "with_entries"]
 
 
 def change_values(text: str, changes: Mapping[tuple[str, ...], Any], *, file: str) -> str:

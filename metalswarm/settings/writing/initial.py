@@ -1,7 +1,5 @@
 """First settings of a new stack. They leave every server's system and disks as they are."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from enum import IntEnum
@@ -10,8 +8,6 @@ from typing import Any
 from metalswarm.settings.checking.networks import free_address_pool, parse_address
 from metalswarm.settings.spec import HostFacts
 from metalswarm.settings.validate import natural
-
-__all__ = ["Fitness", "first_fleet", "worst_manager"]
 
 _MANAGERS = 3
 

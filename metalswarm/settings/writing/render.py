@@ -1,7 +1,5 @@
 """Text of settings files: scalars that every YAML parser reads as text, and new files with comments."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Mapping
@@ -10,8 +8,6 @@ from typing import Any
 
 from metalswarm.paths import is_file
 from metalswarm.settings.load import FLEET_KEY
-
-__all__ = ["inline", "one_line", "quoted", "scalar", "schema_comment", "settings_text"]
 
 # Everything else is quoted. Pulumi's parser reads 0123 and 7e3 as numbers, and older ones read `off` as false.
 _PLAIN = re.compile(r"[A-Za-z][A-Za-z0-9._/-]*|\d+(\.\d+){2,}[\w.+~/-]*")

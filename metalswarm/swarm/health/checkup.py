@@ -1,7 +1,5 @@
 """The health check and the counters of a task's container, and the advice that follows from them. No I/O."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence

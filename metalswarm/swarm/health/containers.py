@@ -1,7 +1,5 @@
 """Requests to the hosts about the containers of their tasks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace

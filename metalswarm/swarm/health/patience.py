@@ -1,7 +1,5 @@
 """The end of a wait for starting tasks that make no progress. It stops no task."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Hashable, Iterable
 
 from metalswarm.context import Context

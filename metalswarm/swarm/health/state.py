@@ -1,7 +1,5 @@
 """The health of a task's container, from the answers of its host. No I/O."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Tasks that Swarm calls running although they do not work, and their restart."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Images for hosts without a registry: sent to one host, then copied from engine to engine."""
 
-from __future__ import annotations
-
 import random
 import threading
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
@@ -16,22 +14,12 @@ from metalswarm.docker.image_copy import copy_images
 from metalswarm.errors import Cancelled, ClusterError, HostError, MetalError
 from metalswarm.host.connection import connect
 from metalswarm.parallel import in_parallel
+from metalswarm.settings.spec import HOST_LABEL
 from metalswarm.settings.validate import known_names
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.managers import open_manager
 from metalswarm.swarm.record import open_record
-from metalswarm.swarm.spec import HOST_LABEL
 from metalswarm.swarm.state import View
-
-__all__ = [
-    "PARALLEL_TRANSFERS",
-    "copy_from",
-    "copy_recorded",
-    "find_outdated",
-    "on_engines",
-    "push_images",
-    "remove_images",
-]
 
 PARALLEL_TRANSFERS = 8
 # Attempts to copy an image, each from another host.

@@ -1,7 +1,5 @@
 """Images for the hosts that will take over tasks, before a drain, a move or an update stops those tasks."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -25,8 +23,6 @@ from metalswarm.swarm.tasks.listing import read_candidates, read_tasks, service_
 from metalswarm.swarm.tasks.placement import NodeCandidate, Task, fits, has_exited, is_forced
 from metalswarm.swarm.tasks.returning import is_global
 from metalswarm.swarm.tasks.service_state import changed_at, spared_tasks
-
-__all__ = ["ImageMissing", "image_before_move", "images_before_drain", "images_before_update", "likely_nodes"]
 
 # Hosts that get an image while its registry works. Each pull counts against the registry's rate limit.
 _FIRST = 3

@@ -1,7 +1,5 @@
 """Managers of a swarm with autolock, which need its unlock key after each start of their engine."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass, field
 
@@ -9,8 +7,6 @@ from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.state import Local, View
-
-__all__ = ["remember_key", "unlock"]
 
 
 @dataclass

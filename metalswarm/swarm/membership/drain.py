@@ -1,7 +1,5 @@
 """Draining of swarm nodes, and reactivation if a removal is stopped."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Initializing, joining and leaving a swarm through a host's engine."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 
 from metalswarm.advice import restart_docker
@@ -13,9 +11,6 @@ from metalswarm.swarm.plan import LocalState, Role
 from metalswarm.swarm.spec import NodeSpec
 from metalswarm.swarm.state import Local, View, observe_local
 from metalswarm.wait import Deadline, Pending, wait_until
-
-__all__ = ["await_local", "closed_ports", "control_listen", "initialise", "join", "join_addresses", "leave"]
-
 
 # Control and gossip ports, tested with TCP. UDP ports do not answer, so they cannot be tested.
 _CONTROL, _GOSSIP = 2377, 7946

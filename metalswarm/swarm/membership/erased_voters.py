@@ -1,7 +1,5 @@
 """The guard for managers that are erased while they vote. After a lost state, no resource makes them leave in turn."""
 
-from __future__ import annotations
-
 import threading
 
 from metalswarm.cluster.quorum import Rule, majority, waives

@@ -1,7 +1,5 @@
 """Conditions for demoting a manager, and the wait for a complete set of managers."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from metalswarm.cluster.quorum import Rule, majority, waives
@@ -13,8 +11,6 @@ from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.plan import Role
 from metalswarm.swarm.state import View
 from metalswarm.wait import Pending, wait_until
-
-__all__ = ["FormedResult", "await_new_managers", "before_demotion", "missing_managers", "wait_formed"]
 
 
 def missing_managers(ctx: Context, cluster: str, view: View, *, but: str) -> tuple[str, ...]:

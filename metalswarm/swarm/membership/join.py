@@ -1,7 +1,5 @@
 """Joining a host to its swarm, and changes of its role, labels and availability."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
@@ -52,8 +50,6 @@ from metalswarm.swarm.state import Local, Node, OwnEngine, View, observe_view, r
 from metalswarm.swarm.supervision.steady import read_returning, read_steady_globals
 from metalswarm.swarm.tasks.placement import is_forced
 from metalswarm.wait import Deadline, Pending, wait_until
-
-__all__ = ["await_role", "ensure_node"]
 
 # By default, Swarm starts the successor of a failed task after 5 s.
 _RETURN_SECONDS = 15.0

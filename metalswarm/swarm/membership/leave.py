@@ -1,7 +1,5 @@
 """Removal of a host from its swarm, alive or dead."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
@@ -33,9 +31,6 @@ from metalswarm.swarm.supervision.removal import end_all
 from metalswarm.swarm.supervision.scheduled import await_runs_on
 from metalswarm.swarm.tasks.placement import is_forced
 from metalswarm.wait import Deadline, Pending, wait_until
-
-__all__ = ["ensure_removed", "remove_node"]
-
 
 _DEMOTION = (LeaveAct.DEMOTE, LeaveAct.AWAIT_WORKER)
 _Manager = tuple[DockerApi, View] | None

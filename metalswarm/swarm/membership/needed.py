@@ -1,15 +1,13 @@
 """The refusal to remove the last node that can run a service."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import PlanRefused
+from metalswarm.settings.spec import HOST_LABEL
 from metalswarm.swarm.managers import ReachableManagers
-from metalswarm.swarm.spec import HOST_LABEL
 from metalswarm.swarm.tasks.listing import read_candidates, read_services
 from metalswarm.swarm.tasks.placement import (
     Service,

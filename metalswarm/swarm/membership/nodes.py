@@ -1,7 +1,5 @@
 """Changes of a node in the managers' list. Each function waits until the change is visible."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 
@@ -14,8 +12,6 @@ from metalswarm.swarm.plan import Role
 from metalswarm.swarm.state import Node, View, observe_view, read_node
 from metalswarm.swarm.tasks.jobs import retire_before_removal, retire_before_update
 from metalswarm.wait import Deadline, Pending, wait_until
-
-__all__ = ["ask_role", "await_down", "await_node", "change", "demote", "prune", "remove", "rewrite", "set_availability"]
 
 
 def _patiently[T](probe: Callable[[], T | Pending]) -> Callable[[], T | Pending]:

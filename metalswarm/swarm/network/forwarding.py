@@ -4,8 +4,6 @@ A node sends a published port into its ingress sandbox. A rule there marks the p
 the addresses of the tasks. Docker does not document these rules, so they count only if they have the known form.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """MTU of the ingress network. Docker cannot change a network, so it is created again."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any
@@ -15,8 +13,6 @@ from metalswarm.swarm.labels import change_labels
 from metalswarm.swarm.managers import open_manager
 from metalswarm.swarm.network.mtu import DEFAULT_MTU, detected_mtu
 from metalswarm.wait import Deadline, Pending, wait_until
-
-__all__ = ["ensure_ingress", "fit_ingress"]
 
 # Label of the swarm with the settings of the removed network, in case that the run ends before the new one exists.
 _KEPT = "metalswarm.ingress"

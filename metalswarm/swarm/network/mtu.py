@@ -4,8 +4,6 @@ A label of the swarm records it from the swarm's creation. A swarm without the l
 create it, keeps Docker's default.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from ipaddress import ip_address
@@ -16,8 +14,6 @@ from metalswarm.errors import PlanRefused
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.labels import Changes, Labels, change_labels
 from metalswarm.wait import Deadline
-
-__all__ = ["DEFAULT_MTU", "admit_card", "detected_mtu", "first_labels", "may_lower_mtu", "read_card"]
 
 DEFAULT_MTU = 1500
 _LABEL = "metalswarm.mtu"

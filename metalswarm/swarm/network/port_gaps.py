@@ -4,8 +4,6 @@ A connection decides whether a port is open. Docker's rules tell only what a con
 the port, and the state of a port that gives no answer, because it is UDP or because its tasks do not listen.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Self

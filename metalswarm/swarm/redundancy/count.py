@@ -1,7 +1,5 @@
 """The replicas of a service with a minimum, and whether one of them can be spared. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The waits before a replica stops on a host, and after it has started again."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """The replicas of services with a minimum, as the swarm and their hosts report them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 

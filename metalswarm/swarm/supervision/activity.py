@@ -1,7 +1,5 @@
 """The activity of a service's newest task, while Swarm reports no error."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

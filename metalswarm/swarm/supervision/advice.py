@@ -1,7 +1,5 @@
 """Next steps for a service that does not run, from the error of its tasks and from the rest of its swarm."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -22,19 +20,6 @@ from metalswarm.swarm.tasks.listing import read_candidates, service_of
 from metalswarm.swarm.tasks.placement import NodeCandidate, Service, Task, fits, is_ending
 from metalswarm.swarm.tasks.returning import is_global
 from metalswarm.swarm.tasks.service_state import KNOWN_TO_FAIL, TIME_LIMIT
-
-__all__ = [
-    "STAYS_CLOSED",
-    "PortProblem",
-    "SwarmServices",
-    "advise",
-    "await_swarm",
-    "missing_hosts",
-    "needs_login",
-    "pull_advice",
-    "read_swarm",
-    "settings_of",
-]
 
 STAYS_CLOSED = "new tasks have not corrected that"
 """Cause of a failed release whose ports a node does not forward."""

@@ -1,7 +1,5 @@
 """Hosts that this update has yet to bring into their swarm."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from contextlib import AbstractContextManager
 

@@ -1,7 +1,5 @@
 """The time that updates, health checks and jobs may take, by the settings of their services. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Operations on a whole swarm: rotation of join tokens and CA, and rebalancing of services."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any
 

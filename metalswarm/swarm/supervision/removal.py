@@ -1,7 +1,5 @@
 """The wait until the tasks of removed services have ended."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 

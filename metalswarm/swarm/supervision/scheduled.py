@@ -1,7 +1,5 @@
 """Scheduled jobs as the workstation sees them. An update waits for a run that it would cut off."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import asdict, replace

@@ -1,7 +1,5 @@
 """The wait until the tasks of services run after a change."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial

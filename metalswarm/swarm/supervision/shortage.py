@@ -1,7 +1,5 @@
 """Pools that are too small for the reservations of a service. No I/O."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -10,8 +8,6 @@ from typing import Any
 from metalswarm.swarm.supervision.advice import SwarmServices
 from metalswarm.swarm.tasks.listing import service_of
 from metalswarm.swarm.tasks.placement import UNPLACED, NodeCandidate, Task, fits
-
-__all__ = ["Shortage", "find_shortage"]
 
 
 @dataclass(frozen=True)

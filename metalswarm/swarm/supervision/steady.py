@@ -1,7 +1,5 @@
 """Services that work on a node, and their replicas, as a manager lists them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime
 from typing import Any
@@ -13,8 +11,6 @@ from metalswarm.swarm.tasks.placement import Task
 from metalswarm.swarm.tasks.replicas import Replicas, count_replicas
 from metalswarm.swarm.tasks.restarts import is_periodic, is_returning
 from metalswarm.swarm.tasks.returning import is_global, restarted, steady_on
-
-__all__ = ["read_clock", "read_replicas", "read_returning", "read_steady", "read_steady_globals"]
 
 
 def read_replicas(manager: DockerApi, node: str, health: TaskHealth | None = None) -> tuple[Replicas, ...]:

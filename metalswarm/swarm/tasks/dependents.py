@@ -1,7 +1,5 @@
 """Services that may be unable to start while a node is drained, because they need a service that waits for it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """New tasks for a service whose settings stay the same."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -5,8 +5,6 @@ task whose node no longer meets its constraints. Before that, such a job is *ret
 The next `docker stack deploy` undoes this.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
@@ -18,8 +16,6 @@ from metalswarm.swarm.spec import OWNER_LABEL
 from metalswarm.swarm.tasks.listing import read_candidates, read_tasks, service_of
 from metalswarm.swarm.tasks.placement import NodeCandidate, Service, Task, fits
 from metalswarm.swarm.tasks.service_state import FAILED_JOB_LABEL, Phase, examine_service
-
-__all__ = ["as_deployed", "can_retire", "retire_before_removal", "retire_before_update", "stop_job"]
 
 _Spec = Mapping[str, Any]
 # Label of a retired job with the total that its file asks for.

@@ -1,13 +1,11 @@
 """Nodes, services and tasks of a swarm, as its managers list them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from metalswarm.cluster.job import is_job, run_of
 from metalswarm.cluster.scheduled_job import schedule_of
-from metalswarm.swarm.spec import HOST_LABEL
+from metalswarm.settings.spec import HOST_LABEL
 from metalswarm.swarm.tasks.placement import NodeCandidate, Service, Task
 from metalswarm.swarm.tasks.restarts import is_endless, max_restarts
 

@@ -1,7 +1,5 @@
 """The temporary services of `metalswarm run` that a workstation has left behind. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from metalswarm.cluster.timer_records import ENDED, Entry

@@ -1,7 +1,5 @@
 """Placement of services: nodes that may run their tasks, and the balance of replicas."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -10,31 +8,6 @@ from dataclasses import dataclass, field, replace
 from metalswarm.compose.services.volumes import with_volumes
 from metalswarm.compose.syntax.constraints import ENGINE_LABELS, NODE_LABELS, Constraint, read_constraint
 from metalswarm.settings.spec import Fleet, HostFacts, HostSpec, OnStuck
-
-__all__ = [
-    "ALIVE",
-    "LABEL",
-    "MONITOR_SECONDS",
-    "UNPLACED",
-    "WITH_CONTAINER",
-    "NodeCandidate",
-    "Service",
-    "Stuck",
-    "Task",
-    "cause_of",
-    "fits",
-    "gaining",
-    "has_exited",
-    "is_ending",
-    "is_forced",
-    "left_on",
-    "not_elsewhere",
-    "only_here",
-    "place_of",
-    "stuck_policy",
-    "update_seconds",
-]
-
 
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 

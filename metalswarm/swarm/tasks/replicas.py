@@ -1,13 +1,9 @@
 """Replicas that keep a service available while a node is drained."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 
 from metalswarm.swarm.tasks.placement import LABEL, NodeCandidate, Service, Task, cause_of, fits
-
-__all__ = ["Replicas", "count_replicas"]
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,5 @@
 """Restarts of a service's tasks: those that are its schedule, and crashes that keep coming. No I/O."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence

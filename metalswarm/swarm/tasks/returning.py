@@ -1,7 +1,5 @@
 """Services that work on a node before its change, and must work again afterwards."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
@@ -11,8 +9,6 @@ from metalswarm.cluster.job import mode_of
 from metalswarm.swarm.tasks.listing import service_of
 from metalswarm.swarm.tasks.placement import NodeCandidate, Task, cause_of, fits, has_exited, place_of
 from metalswarm.swarm.tasks.service_state import ATTEMPTS, most_attempts
-
-__all__ = ["Missing", "find_missing", "is_global", "restarted", "steady_on"]
 
 # Age at which a restarted task has recovered, however long its predecessor lived.
 _RECOVERED_SECONDS = 120.0

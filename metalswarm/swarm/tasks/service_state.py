@@ -1,7 +1,5 @@
 """State of a service after a change: its tasks run, start, wait for a node, or fail for good."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -24,22 +22,6 @@ from metalswarm.swarm.tasks.placement import (
     place_of,
 )
 from metalswarm.swarm.tasks.restarts import is_periodic, max_restarts, replica_histories, without_next_runs
-
-__all__ = [
-    "ATTEMPTS",
-    "FAILED_JOB_LABEL",
-    "KNOWN_TO_FAIL",
-    "STOPPED",
-    "TIME_LIMIT",
-    "Phase",
-    "ServiceState",
-    "changed_at",
-    "examine_service",
-    "latest_run",
-    "most_attempts",
-    "spared_tasks",
-    "state_of",
-]
 
 ATTEMPTS = 3
 """Equal failures after which another attempt is useless."""

@@ -1,7 +1,5 @@
 """Errors of tasks with what only their host knows: the answer of a registry, the user of a port, the last output."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -14,8 +12,6 @@ from metalswarm.host.script import HostScript
 from metalswarm.masking import knows_stack_secrets, masked, masked_output
 from metalswarm.swarm.stacks_values import read_values
 from metalswarm.swarm.tasks.placement import NodeCandidate, Task, cause_of
-
-__all__ = ["TaskErrors", "masked_task_output", "plain_lines", "withheld_because"]
 
 _SECONDS = 8.0
 _LONGEST = 200

@@ -1,7 +1,5 @@
 """The restore of the directories that a pin stands for. `features/backups/pins.sh` has the host's part."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Any
 

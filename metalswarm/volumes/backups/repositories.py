@@ -1,7 +1,5 @@
 """Commands for the backups of volumes. They run the script that the feature `backups` installs on each host."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """Cures for a backup repository that does not open, and progress while a command waits for its lock."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from contextvars import copy_context

@@ -1,7 +1,5 @@
 """The question whether a backup can replace a volume, so that no advice offers to give that volume up."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 

@@ -1,7 +1,5 @@
 """Decision about the anonymous volumes of a running service, which its next task would not get. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
@@ -12,8 +10,6 @@ from metalswarm.volumes.decisions.doubts import Choice, Doubt, entries, is_aband
 from metalswarm.volumes.decisions.mounts import holds_data
 from metalswarm.volumes.spec import Binding
 from metalswarm.volumes.stock.census_spec import DATA, Anonymous, Census
-
-__all__ = ["Naming"]
 
 
 @dataclass(frozen=True)

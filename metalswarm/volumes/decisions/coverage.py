@@ -1,7 +1,5 @@
 """The writable mounts that get no backup, although `backup.volumes.exclude` does not list them. No I/O."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass

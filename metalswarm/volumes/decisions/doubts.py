@@ -1,25 +1,11 @@
 """Questions about volumes that only the operator can answer, with the edit for each answer. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from metalswarm.errors import PlanRefused
 from metalswarm.settings.sections.limits import Limits
 from metalswarm.volumes.stock.census_spec import DATA, Copy, Usage
-
-__all__ = [
-    "Choice",
-    "Doubt",
-    "describe_choices",
-    "describe_copy",
-    "entries",
-    "give_up",
-    "is_abandoned",
-    "refusal",
-    "restore_by_hand",
-]
 
 
 @dataclass(frozen=True)

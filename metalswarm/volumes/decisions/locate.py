@@ -5,8 +5,6 @@ it has diverged, until `limits.abandon` gives up all but one. With none, it is n
 It is missing too if Docker has created it anew after a deletion, whatever a service has written since.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -16,8 +14,6 @@ from metalswarm.settings.sections.limits import Limits
 from metalswarm.volumes.decisions.doubts import Choice, Doubt, entries, give_up, is_abandoned, restore_by_hand
 from metalswarm.volumes.spec import Binding
 from metalswarm.volumes.stock.census_spec import DATA, LOST, UNREACHABLE, Census, Copy, Kind
-
-__all__ = ["Evidence", "Found", "fall_back_choices", "locate", "older_copies"]
 
 
 @dataclass(frozen=True)

@@ -4,8 +4,6 @@
 timer of a worker cannot read services, and the target of a restore has no container yet. A test compares the two.
 """
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace

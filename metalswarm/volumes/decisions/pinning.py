@@ -1,7 +1,5 @@
 """Advice for services whose placement allows only a host that has died. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 

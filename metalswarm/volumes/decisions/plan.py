@@ -1,14 +1,10 @@
 """Decisions about volumes: which are bound, and which host gets them. No I/O."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from metalswarm.compose.services.volumes import Consumer, is_pin, pin_of
 from metalswarm.volumes.spec import Binding, Group, Host
-
-__all__ = ["choose_hosts", "find_groups", "released", "unbound_data"]
 
 
 def released(consumers: Collection[Consumer]) -> set[str]:

@@ -1,7 +1,5 @@
 """Volumes that are best kept on one host, because their application stops when it loses any of them. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

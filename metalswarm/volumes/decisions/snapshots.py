@@ -7,8 +7,6 @@ Several clusters may write to one repository, so a backup names its *owner*. A b
 none, and belongs to the cluster that has continued its series.
 """
 
-from __future__ import annotations
-
 import json
 import secrets
 from collections.abc import Collection, Iterator, Mapping
@@ -17,8 +15,6 @@ from datetime import UTC, datetime
 from functools import cached_property
 
 from metalswarm.volumes.stock.census_spec import Marker, series_of
-
-__all__ = ["Catalog", "Snapshot", "owner_of", "read_snapshots", "restored_from"]
 
 _OWNER_TAG, _INHERITED_TAG = "metalswarm=", "metalswarm-inherited"
 _ACTIVE_SECONDS = 8 * 86400

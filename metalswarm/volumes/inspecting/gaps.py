@@ -1,7 +1,5 @@
 """The mounts of a swarm's services that get no backup, including those that only the hosts know."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from metalswarm.compose.services.volumes import Consumer, Mount, is_disposable

@@ -1,7 +1,5 @@
 """The volumes that stay on a host after it has left a stack. The host's ownership marker says whose they are."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import dataclass

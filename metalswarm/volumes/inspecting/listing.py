@@ -1,7 +1,5 @@
 """All copies of all volumes of a stack, and the deletion of those that are proved to be outdated."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 from enum import StrEnum
@@ -16,8 +14,6 @@ from metalswarm.volumes.records.observe import observe
 from metalswarm.volumes.stock.census import measure_copies, take_census
 from metalswarm.volumes.stock.census_spec import DATA, Census, Copy, Kind, Usage
 from metalswarm.volumes.stock.copies import Volume
-
-__all__ = ["CopyState", "ListedCopy", "Listing", "list_copies", "prune"]
 
 
 class CopyState(StrEnum):

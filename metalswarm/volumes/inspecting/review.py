@@ -1,7 +1,5 @@
 """Comparison of a swarm's records with the census of its hosts, for updates and for `status`. Nothing is changed."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
@@ -20,8 +18,6 @@ from metalswarm.volumes.spec import Group, Host
 from metalswarm.volumes.stock.census import measure_copies, take_census
 from metalswarm.volumes.stock.census_spec import DATA, Census
 from metalswarm.volumes.stock.copies import off_limits
-
-__all__ = ["Review", "explain", "groups_of", "refuse", "review"]
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,5 @@
 """Local volumes of a cluster, as its hosts have them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import asdict, dataclass, replace
 from enum import StrEnum
@@ -17,8 +15,6 @@ from metalswarm.volumes.inspecting.review import Review, review
 from metalswarm.volumes.records.observe import observe
 from metalswarm.volumes.stock.census import measure_copies, take_census
 from metalswarm.volumes.stock.census_spec import DATA
-
-__all__ = ["BackupStatus", "VolumeState", "VolumeStatus", "compare_volumes", "observe_volumes"]
 
 
 class VolumeState(StrEnum):

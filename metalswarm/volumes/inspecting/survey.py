@@ -1,7 +1,5 @@
 """Survey of the data on a cluster's hosts, including data that cannot be bound."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 
@@ -19,8 +17,6 @@ from metalswarm.volumes.records.observe import Seen
 from metalswarm.volumes.stock.census import take_census
 from metalswarm.volumes.stock.census_spec import Kind
 from metalswarm.volumes.stock.copies import list_anonymous, off_limits
-
-__all__ = ["survey"]
 
 
 @dataclass(frozen=True)

@@ -3,8 +3,6 @@
 The restored swarm does not know where services have run after the backup, so any of these hosts may have newer data.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from metalswarm.compose.services.volumes import Consumer

@@ -1,7 +1,5 @@
 """Lines of a preview about services that may start empty, and about bindings."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
@@ -13,8 +11,6 @@ from metalswarm.compose.services.volumes import Consumer, is_pin, pin_of
 from metalswarm.settings.codec import decode
 from metalswarm.settings.spec import Fleet
 from metalswarm.volumes.records.known import Known
-
-__all__ = ["consumers_of", "describe_binding", "describe_limits", "describe_new_volumes"]
 
 
 def consumers_of(plans: Plans) -> list[Consumer]:

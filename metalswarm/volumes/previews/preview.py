@@ -1,7 +1,5 @@
 """Lines of a preview about volumes that move, services that wait for their host, and data that stays behind."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
@@ -19,8 +17,6 @@ from metalswarm.volumes.decisions.plan import choose_hosts, find_groups, release
 from metalswarm.volumes.previews.announce import consumers_of
 from metalswarm.volumes.records.known import Known, digest_members
 from metalswarm.volumes.spec import Binding, Group, Host
-
-__all__ = ["VolumesUpdate", "describe_leftovers"]
 
 _OUT_OF_SERVICE = "the host is out of service"
 _DOWN = ", with downtime during the last part of the copy"

@@ -1,7 +1,5 @@
 """The hosts of a cluster as places for volumes, from the settings, the swarm, and the progress of this update."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
@@ -18,8 +16,6 @@ from metalswarm.swarm.spec import merged_labels
 from metalswarm.volumes.decisions.related import find_related
 from metalswarm.volumes.records.observe import Seen
 from metalswarm.volumes.spec import Host
-
-__all__ = ["RunNotes", "is_busy", "list_hosts", "loses_member", "read_declared"]
 
 
 @dataclass(frozen=True)

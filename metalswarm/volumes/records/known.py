@@ -1,7 +1,5 @@
 """The data on a cluster's hosts as the last update or refresh saw it, for commands that contact no host."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections import Counter
@@ -14,8 +12,6 @@ from metalswarm.local.local_files import write_file
 from metalswarm.paths import is_dir
 from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.spec import Fleet
-
-__all__ = ["Known", "count_data", "digest_members", "forget_homes", "read_known", "write_known"]
 
 
 @dataclass(frozen=True)

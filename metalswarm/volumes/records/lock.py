@@ -4,8 +4,6 @@ A command locks every reachable manager, and an update at least one, so the two 
 Pulumi keeps them apart. An update that reboots a manager locks it again before its next change of a volume.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable, Collection, Iterator
 from contextlib import closing, contextmanager

@@ -1,7 +1,5 @@
 """Bindings, nodes and services of a swarm at one moment."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -29,8 +27,6 @@ from metalswarm.swarm.tasks.jobs import as_deployed
 from metalswarm.swarm.tasks.listing import read_candidates, service_of, task_of
 from metalswarm.swarm.tasks.placement import NodeCandidate, Task
 from metalswarm.volumes.spec import Binding, Group
-
-__all__ = ["UNASKED_LABEL", "Seen", "consumer_of", "observe", "read_bindings"]
 
 UNASKED_LABEL = "metalswarm.unasked"
 

@@ -1,7 +1,5 @@
 """Writes to a swarm: the bindings of its volumes, and the node labels and constraints that follow from them."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Collection, Mapping, Sequence
 
@@ -19,8 +17,6 @@ from metalswarm.volumes.records.hosts import RunNotes
 from metalswarm.volumes.records.observe import UNASKED_LABEL, Seen, consumer_of, observe, read_bindings
 from metalswarm.volumes.spec import Binding
 from metalswarm.wait import Pending, wait_until
-
-__all__ = ["Record"]
 
 
 class Record:

@@ -4,8 +4,6 @@ They are files, because they must outlast a restore of the swarm or of Consul. A
 ends one, so the entries of all witnesses and of the data directory are added up.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace

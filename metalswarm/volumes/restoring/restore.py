@@ -1,7 +1,5 @@
 """The restore of volumes. It ends like a move, so the next update finishes an interrupted one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import replace

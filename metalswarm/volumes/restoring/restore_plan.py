@@ -1,7 +1,5 @@
 """The choice of the data that `metalswarm volume restore` puts back, and its summary. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime

@@ -1,7 +1,5 @@
 """The restore of a dead host's volumes on another host. The next update finishes an interrupted one."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from metalswarm.actions import Action, Verb
@@ -18,8 +16,6 @@ from metalswarm.volumes.records.record import Record
 from metalswarm.volumes.restoring.restore import download
 from metalswarm.volumes.spec import Binding, Group
 from metalswarm.wait import Pending, wait_until
-
-__all__ = ["prepare_restore", "restore_lost"]
 
 
 def prepare_restore(record: Record, times: Mapping[str, str]) -> dict[str, list[Snapshot]]:

@@ -1,7 +1,5 @@
 """The census of the copies of all volumes, taken from the hosts themselves."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from metalswarm.context import Context
@@ -9,8 +7,6 @@ from metalswarm.errors import SILENT, HostError
 from metalswarm.parallel import in_parallel
 from metalswarm.volumes.stock.census_spec import UNREACHABLE, Census, Copy, Stock, Usage
 from metalswarm.volumes.stock.copies import Volume, off_limits, other_owner, read_stock
-
-__all__ = ["measure_copies", "take_census"]
 
 
 def take_census(ctx: Context, hosts: Collection[str], *, newcomers: Collection[str] = ()) -> Census:

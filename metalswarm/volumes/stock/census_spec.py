@@ -1,7 +1,5 @@
 """Copies of volumes as their hosts report them, and the marker that says where each copy came from."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
@@ -10,20 +8,6 @@ from enum import StrEnum
 from functools import cached_property
 
 from metalswarm.settings.sections.requirements import spell_size
-
-__all__ = [
-    "DATA",
-    "LOST",
-    "UNREACHABLE",
-    "Anonymous",
-    "Census",
-    "Copy",
-    "Kind",
-    "Marker",
-    "Stock",
-    "Usage",
-    "series_of",
-]
 
 
 class Kind(StrEnum):

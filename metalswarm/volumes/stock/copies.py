@@ -4,8 +4,6 @@ Each copy is a directory in the volume's own directory, and its marker is the fi
 starts with a volume that has no `_data`, so no other copy can be used by mistake.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

@@ -4,8 +4,6 @@ The target pulls through one connection, which is open before the services stop.
 rsync daemon that serves these directories read-only.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 
@@ -14,8 +12,6 @@ from metalswarm.errors import HostError, HostFault
 from metalswarm.host.package_managers import packages_of
 from metalswarm.ssh.session import Ssh
 from metalswarm.ssh.temporary_key import REMOVE_KEY, TemporaryKey
-
-__all__ = ["Paths", "Transfer", "end_transfer"]
 
 _MARK = "metalswarm-move"
 # The directory of the key, which is removed with it.

@@ -1,7 +1,5 @@
 """Binding of services to the hosts that have their data now. No data moves here."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from contextlib import AbstractContextManager
 
@@ -27,8 +25,6 @@ from metalswarm.volumes.stock.census import measure_copies
 from metalswarm.volumes.stock.census_spec import DATA, Census, Copy, Kind, Marker
 from metalswarm.volumes.stock.copies import Volume
 from metalswarm.wait import Pending, wait_until
-
-__all__ = ["bind", "pin_running", "restart", "start_copy", "volumes_lock"]
 
 
 def volumes_lock(ctx: Context, cluster: str, host: str = "") -> AbstractContextManager[None]:

@@ -1,7 +1,5 @@
 """The guards before an update, a drain, a departure and an erase. They ask the hosts and the swarm, never the state."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
@@ -36,18 +34,6 @@ from metalswarm.volumes.updating.placing import stranded
 from metalswarm.volumes.updating.renames import Renames
 from metalswarm.volumes.updating.risks import Erasure, at_risk, left_behind, redefined, without_host
 from metalswarm.wait import Pending, wait_until
-
-__all__ = [
-    "before_departure",
-    "before_drain",
-    "before_erase",
-    "before_lasting_drain",
-    "before_update",
-    "erased_data",
-    "refuse_redefined",
-    "renamed",
-    "roaming",
-]
 
 
 def before_update(record: Record, now: Review, groups: Collection[Group], losing: Collection[str]) -> None:

@@ -1,7 +1,5 @@
 """The data of replicated services, which is not bound. One of its last copies is erased only with consent."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ The directory of the volume is renamed while its container runs, because a mount
 copied, and the named volume has every write from that moment on. Then the service gets the mount, and restarts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
@@ -34,8 +32,6 @@ from metalswarm.volumes.stock.census import take_census
 from metalswarm.volumes.stock.census_spec import DATA, Anonymous, Kind, Marker
 from metalswarm.volumes.stock.copies import Volume, list_anonymous, off_limits
 from metalswarm.wait import Pending, wait_until
-
-__all__ = ["find_namings", "give_names"]
 
 
 def find_namings(record: Record, seen: Seen, host: str = "") -> list[Naming]:

@@ -1,7 +1,5 @@
 """Placing of a group of volumes on one host that fits, or the refusal to lose them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 
@@ -29,8 +27,6 @@ from metalswarm.volumes.stock.census_spec import UNREACHABLE, Census, Copy
 from metalswarm.volumes.stock.copies import Volume
 from metalswarm.volumes.updating.binding import restart, start_copy
 from metalswarm.wait import Pending
-
-__all__ = ["misplaced", "place_groups", "place_new", "prepare_restores", "stranded"]
 
 _NOWHERE = (
     "no other active host meets the placement and has room for the services",

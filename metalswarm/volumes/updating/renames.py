@@ -1,7 +1,5 @@
 """Services that an update would start empty, because of a new name, a new pin or a moved mount. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
@@ -14,8 +12,6 @@ from metalswarm.volumes.decisions.mounts import directory_of, holds_data
 from metalswarm.volumes.records.observe import Seen
 from metalswarm.volumes.spec import Host
 from metalswarm.volumes.stock.census_spec import DATA, Census
-
-__all__ = ["Renames"]
 
 
 @dataclass(frozen=True)

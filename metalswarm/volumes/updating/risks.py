@@ -1,7 +1,5 @@
 """Decisions about the data that an installation, a departure or a deployment would destroy or hide. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from functools import cached_property
@@ -16,8 +14,6 @@ from metalswarm.volumes.decisions.snapshots import restored_from
 from metalswarm.volumes.records.observe import Seen
 from metalswarm.volumes.spec import Binding, Host
 from metalswarm.volumes.stock.census_spec import DATA, Census, Copy, Kind
-
-__all__ = ["Erasure", "at_risk", "left_behind", "redefined", "without_host"]
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,5 @@
 """The steps of an update that keep services with their data."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
@@ -48,8 +46,6 @@ from metalswarm.volumes.updating.guard import (
 from metalswarm.volumes.updating.naming import find_namings, give_names
 from metalswarm.volumes.updating.placing import misplaced, place_groups, place_new, prepare_restores
 from metalswarm.wait import Pending, wait_until
-
-__all__ = ["ClusterVolumes"]
 
 
 class ClusterVolumes:

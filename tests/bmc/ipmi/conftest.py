@@ -1,11 +1,10 @@
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 import pytest
 
-from lab.bmc.responder import Behaviour, Responder
+from lab.bmc.responder import Responder
+from lab.bmc.session import Behaviour
 from metalswarm.bmc.pool import BmcPool
 from metalswarm.settings.access import BmcAddress, BmcProtocol, IpmiDriver
 from metalswarm.settings.secrets.credentials import BmcLogin

@@ -1,7 +1,5 @@
 """UEFI or legacy asked for over both protocols: what goes over the wire, and a BMC that does not keep it."""
 
-from __future__ import annotations
-
 import pytest
 
 from lab.bmc.chassis import BootFlags

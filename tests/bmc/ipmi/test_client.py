@@ -1,7 +1,5 @@
 """Power and boot device as states to reach, on a small BMC with faults."""
 
-from __future__ import annotations
-
 import threading
 import time
 from contextlib import contextmanager

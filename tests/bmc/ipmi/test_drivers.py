@@ -1,7 +1,5 @@
 """Logins of both IPMI drivers, the process of pyghmi, and the errors that name pyghmi as a fallback."""
 
-from __future__ import annotations
-
 import subprocess
 import threading
 from collections.abc import Iterator
@@ -12,8 +10,8 @@ from lab.bmc.responder import Responder
 from lab.bmc.session import OPEN, PLAIN, RAKP1
 from lab.faults.rules import Action, Rule
 from metalswarm.bmc.interface import Power
-from metalswarm.bmc.ipmi.commands import ChassisControl
 from metalswarm.bmc.pool import BmcPool
+from metalswarm.bmc.power import ChassisControl
 from metalswarm.errors import BmcError, BmcFault, Cancelled
 from metalswarm.settings.access import IpmiDriver
 from metalswarm.wait import Run

@@ -1,7 +1,5 @@
 """Every fault that a BMC plays: reached after bounded attempts, or one clear error; nothing twice."""
 
-from __future__ import annotations
-
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager

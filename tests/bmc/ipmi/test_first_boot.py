@@ -1,7 +1,5 @@
 """Boot device and power of a host over IPMI, from the settings to the BMC."""
 
-from __future__ import annotations
-
 import threading
 from dataclasses import dataclass, field, replace
 
@@ -18,7 +16,9 @@ from metalswarm.machine.boot_device import request_boot
 from metalswarm.machine.power import reach_power, read_power
 from metalswarm.machine.records import HostRecords
 from metalswarm.settings.secrets.credentials import BmcLogin, Credentials
-from metalswarm.settings.spec import Deadlines, DockerSpec, FirmwareMode, Fleet, Limits, PowerState, ReadyFloors
+from metalswarm.settings.sections.docker import DockerSpec
+from metalswarm.settings.sections.limits import Deadlines, Limits
+from metalswarm.settings.spec import FirmwareMode, Fleet, PowerState, ReadyFloors
 from metalswarm.ssh.process import Completed
 from tests.bmc.ipmi.conftest import PASSWORD, USER, OneLogin, address_of
 from tests.unit.machine.machine import OWNER, SharedObjects, spec

@@ -1,7 +1,5 @@
 """Sensors and event log over IPMI, on `ipmi_sim` and on the small BMC."""
 
-from __future__ import annotations
-
 import itertools
 import signal
 from dataclasses import replace

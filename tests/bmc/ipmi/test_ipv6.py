@@ -1,7 +1,5 @@
 """BMCs at IPv6 addresses, over real sockets: login, power, boot device, presence, certificates."""
 
-from __future__ import annotations
-
 import pytest
 
 from lab.bmc.responder import Responder

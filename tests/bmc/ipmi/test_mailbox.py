@@ -1,7 +1,5 @@
 """The boot initiator mailbox of a BMC."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from metalswarm.bmc.interface import HasMailbox

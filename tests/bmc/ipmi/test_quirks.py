@@ -1,7 +1,5 @@
 """The table of quirks: every row has its source and a recorded reply, every flag a reader, no vendor is in the code."""
 
-from __future__ import annotations
-
 import json
 import re
 from contextlib import contextmanager

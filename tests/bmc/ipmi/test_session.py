@@ -1,7 +1,5 @@
 """Login and requests against a small BMC whose every mood can be chosen; real UDP on loopback."""
 
-from __future__ import annotations
-
 import socket
 import threading
 import time

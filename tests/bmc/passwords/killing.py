@@ -1,7 +1,5 @@
 """The change in a process of its own that is killed (SIGKILL) at one boundary of what it does outside itself."""
 
-from __future__ import annotations
-
 import multiprocessing
 import os
 import signal
@@ -20,8 +18,6 @@ from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.secrets.credentials import Credentials
 from tests.bmc.passwords.locking import Bench, limit
-
-__all__ = ["killed_at"]
 
 _STEPS = (
     (Records, "write"),

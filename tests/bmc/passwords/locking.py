@@ -1,7 +1,5 @@
 """Small BMCs that lock their account for good after three wrong passwords in a row, and count them."""
 
-from __future__ import annotations
-
 import os
 import socket
 from collections.abc import Callable
@@ -9,7 +7,8 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TypeVar
 
-from lab.bmc.responder import Behaviour, Responder
+from lab.bmc.responder import Responder
+from lab.bmc.session import Behaviour
 from lab.redfish.behaviour import Behaviour as RedfishTemper
 from lab.redfish.http import Reply, Request, make_certificate
 from lab.redfish.responder import Responder as RedfishResponder

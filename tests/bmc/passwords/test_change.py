@@ -1,7 +1,5 @@
 """A BMC's password is changed against a BMC that locks its account after three wrong ones in a row."""
 
-from __future__ import annotations
-
 import socket
 import stat
 from dataclasses import replace

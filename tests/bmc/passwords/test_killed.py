@@ -1,7 +1,5 @@
 """The change is killed before and after everything it does outside itself; then it is called again."""
 
-from __future__ import annotations
-
 import itertools
 import random
 from collections.abc import Callable, Iterator

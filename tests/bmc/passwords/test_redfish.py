@@ -1,7 +1,5 @@
 """What only a BMC over Redfish does when it gets another password."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace

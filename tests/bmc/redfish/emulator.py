@@ -1,7 +1,5 @@
 """sushy-tools' emulator as a real process: TLS, a login, and systems that apply what they are told with a delay."""
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess
@@ -13,8 +11,6 @@ from pathlib import Path
 import bcrypt
 
 from lab.redfish.http import Certificate, make_certificate
-
-__all__ = ["MACS", "SYSTEMS", "Emulator"]
 
 SYSTEMS = {"blade1": "11111111-2222-3333-4455-66778899aab1", "blade2": "11111111-2222-3333-4455-66778899aab2"}
 MACS = {"blade1": "00:5c:52:31:3a:9c", "blade2": "00:5c:52:31:3a:9d"}

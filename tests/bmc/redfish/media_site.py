@@ -1,7 +1,5 @@
 """A boot service, a BMC and a server for installations from a virtual CD. The CD holds only the task's archive."""
 
-from __future__ import annotations
-
 import gzip
 import re
 import secrets

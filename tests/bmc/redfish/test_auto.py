@@ -1,7 +1,5 @@
 """`protocol: auto`: looked at once, remembered, looked at anew when what is remembered does not answer."""
 
-from __future__ import annotations
-
 import socket
 import time
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """BIOS settings over Redfish: read, refused, and written as pending values."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from dataclasses import replace

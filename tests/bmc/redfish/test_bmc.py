@@ -1,7 +1,5 @@
 """Power and boot override over Redfish as states to reach, on a small BMC with faults."""
 
-from __future__ import annotations
-
 import threading
 from contextlib import contextmanager
 

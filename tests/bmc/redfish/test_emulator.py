@@ -1,7 +1,5 @@
 """Against somebody else's Redfish: sushy-tools' emulator, over TLS, with a login and two systems."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.bmc.interface import BootTarget, Power

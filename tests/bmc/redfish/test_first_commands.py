@@ -1,7 +1,5 @@
 """`discover`, `init --setup` and `doctor` choose protocols as an update does."""
 
-from __future__ import annotations
-
 import json
 import socket
 import subprocess

@@ -1,7 +1,5 @@
 """Updates against BMCs with the faults of real ones. The boot host is a directory."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Iterator
@@ -32,7 +30,8 @@ from metalswarm.settings.access import Access, BmcProtocol
 from metalswarm.settings.codec import encode
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.sections.installation import BootSpec, InstallSpec, System
-from metalswarm.settings.spec import Deadlines, OnLeave
+from metalswarm.settings.sections.limits import Deadlines
+from metalswarm.settings.spec import OnLeave
 from metalswarm.wait import Limit, Run
 from tests.bmc.ipmi.test_first_boot import Pools
 from tests.bmc.redfish.test_auto import auto, spoken

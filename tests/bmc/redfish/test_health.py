@@ -1,7 +1,5 @@
 """Health, failing parts and event log over Redfish, in the forms that vendors use."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

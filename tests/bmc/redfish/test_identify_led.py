@@ -1,7 +1,5 @@
 """The identify LED over Redfish, in the places and spellings that BMCs have."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

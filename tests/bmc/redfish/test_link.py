@@ -1,7 +1,5 @@
 """Certificates, silence, restarts: what stands between us and a BMC's Redfish service."""
 
-from __future__ import annotations
-
 import socket
 import threading
 import time

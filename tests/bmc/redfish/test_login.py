@@ -1,7 +1,5 @@
 """Passwords, sessions and their end: never a leak, never a second try of a refused password, no exit left out."""
 
-from __future__ import annotations
-
 import threading
 import time
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Installations from a virtual CD, up to the start of the RAM system, with the BMCs of several vendors."""
 
-from __future__ import annotations
-
 import copy
 import re
 from dataclasses import replace

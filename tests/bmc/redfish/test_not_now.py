@@ -1,7 +1,5 @@
 """Redfish BMCs that cannot answer or obey now: the request is repeated until the deadline of the operation."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.bmc.interface import BootTarget, Power

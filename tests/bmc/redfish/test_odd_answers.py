@@ -1,7 +1,5 @@
 """Answers that no standard has: each is an error of this one BMC, or passed over, and never the end of a run."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace

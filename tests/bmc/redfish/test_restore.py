@@ -1,7 +1,5 @@
 """The power restore policy over Redfish, on a small BMC with faults."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 
 import pytest

@@ -1,7 +1,5 @@
 """TLS of old BMCs: outdated ciphers need a pinned certificate, and no error calls them silence."""
 
-from __future__ import annotations
-
 import ssl
 from dataclasses import replace
 from typing import Any

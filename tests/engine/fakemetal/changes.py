@@ -1,7 +1,5 @@
 """The changes that the kill tests cut short, and the world that each must end with."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A BMC that remembers, and what a host's system shows after each boot."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -15,8 +13,6 @@ from metalswarm.host.spec import ReadyResult, ReadySpec
 from metalswarm.machine.plan import MissingMarker
 from metalswarm.settings.access import Access, BmcAddress
 from tests.engine.fakemetal.world import change, refresh, step
-
-__all__ = ["Bmcs", "make_ready", "observe_marker", "release_host", "system"]
 
 
 class Bmcs:

@@ -1,7 +1,5 @@
 """Engines, Consul, swarms and a ring in the world's file; how to join and to leave, the real plans decide."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import asdict
@@ -34,27 +32,6 @@ from metalswarm.swarm.spec import NodeResult, NodeSpec
 from metalswarm.wait import Pending, Run, wait_until
 from tests.engine.fakemetal.chassis import system
 from tests.engine.fakemetal.world import change, refresh, step
-
-__all__ = [
-    "await_consul",
-    "await_managers",
-    "await_ring",
-    "check_stacks",
-    "deploy_stacks",
-    "ensure_engine",
-    "ensure_manager_node",
-    "ensure_member",
-    "ensure_node",
-    "ensure_removed",
-    "observe_contents",
-    "observe_services",
-    "read_plans",
-    "remove_engine",
-    "remove_manager_node",
-    "remove_member",
-    "remove_stacks",
-    "rotate_swarm",
-]
 
 _LATER = "2100-01-01T00:00:00+00:00"
 

@@ -4,8 +4,6 @@ It asks the engine when it is configured, also in a preview, as the official one
 provider/provider.go), and creates and deletes objects through the same address.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import ssl
@@ -22,8 +20,6 @@ import httpx
 from google.protobuf import empty_pb2
 from google.protobuf.json_format import MessageToDict
 from pulumi.runtime.proto import plugin_pb2, provider_pb2, provider_pb2_grpc
-
-__all__ = ["write_launcher"]
 
 _KINDS = {"Network": "networks", "Secret": "secrets", "ServiceConfig": "configs", "Service": "services"}
 

@@ -3,8 +3,6 @@
 Imported by the program, so that its resources name these classes, and with them by the provider server.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from importlib import import_module
@@ -25,8 +23,6 @@ from metalswarm.providers import (
 from metalswarm.providers.resource import HostResource
 from metalswarm.runtime.provider.process import process
 from tests.engine.fakemetal.world import step
-
-__all__ = ["name_program"]
 
 
 def name_program() -> None:

@@ -4,8 +4,6 @@ This is a program, because the fake metal replaces parts of the product for the 
 and resources, which `test_killed_anywhere.py` compares with those of a real run.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -1,13 +1,9 @@
 """A stack of the real program on fake metal."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from metalswarm.policy import REINSTALLS
 from tests.engine.project import CHECKOUT, Project
-
-__all__ = ["create_stack"]
 
 _ENTRY = """\
 from metalswarm.runtime.program.provider_start import start_provider

@@ -1,7 +1,5 @@
 """What dials hosts, replaced by the world of this folder; imported by the provider server."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from unittest.mock import create_autospec
 

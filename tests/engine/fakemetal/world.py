@@ -1,7 +1,5 @@
 """The world that outlives every process, and the boundary at which one of them is killed."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal
@@ -13,8 +11,6 @@ from typing import Any
 
 from metalswarm.errors import Cancelled
 from metalswarm.runtime.provider.process import process
-
-__all__ = ["change", "refresh", "step"]
 
 _HERE = Path(os.environ.get("FAKE_METAL", "."))
 _lock = threading.RLock()

@@ -1,7 +1,5 @@
 """Stand-ins for the base images of Wagtail and Miniflux, and the files that their makers publish."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import shutil

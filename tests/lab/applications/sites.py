@@ -1,7 +1,5 @@
 """Wagtail and Miniflux as Docker stacks of a lab's cluster, built with BuildKit and served through HTTPS."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Clients of the shop. Like a load balancer, each one tries all hosts, and none uses Docker or Metalswarm."""
 
-from __future__ import annotations
-
 import socket
 import threading
 import time

@@ -1,7 +1,5 @@
 """Faults of one host of the replicated database. Each lasts for a block."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from functools import partial

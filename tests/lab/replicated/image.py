@@ -1,7 +1,5 @@
 """A stand-in for the official image of PostgreSQL: Debian 13 with the packages that the example installs."""
 
-from __future__ import annotations
-
 import hashlib
 import shutil
 from pathlib import Path

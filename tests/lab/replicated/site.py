@@ -1,7 +1,5 @@
 """Wagtail on the database of `examples/postgres`, on three managers."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from contextlib import AbstractContextManager

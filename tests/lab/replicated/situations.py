@@ -1,7 +1,5 @@
 """Steps of the partial failures that both the lab tests and the benchmark play."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from functools import partial

@@ -1,7 +1,5 @@
 """The smallest application on `examples/postgres`: a gateway on each host, which takes SQL over HTTP."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from contextlib import AbstractContextManager

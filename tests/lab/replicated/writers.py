@@ -1,7 +1,5 @@
 """Clients that write through a site without retries, and remember which writes it has acknowledged."""
 
-from __future__ import annotations
-
 import itertools
 import time
 from collections.abc import Callable, Iterator, Sequence

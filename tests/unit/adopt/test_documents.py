@@ -1,7 +1,5 @@
 """What was seen of a swarm, turned into the two files: against golden ones, and read back by the settings."""
 
-from __future__ import annotations
-
 import dataclasses
 from pathlib import Path
 from types import SimpleNamespace
@@ -17,7 +15,6 @@ from metalswarm.commands.adopt.observe import (
     EngineState,
     HostState,
     NodeState,
-    SwarmState,
 )
 from metalswarm.commands.adopt.render import remarks, report_text
 from metalswarm.commands.adopt.settings import AdoptOptions, adopted
@@ -30,6 +27,7 @@ from metalswarm.settings.load import load_fleet, load_stack_file
 from metalswarm.settings.sections.consul_release import BUILT_IN
 from metalswarm.settings.spec import EngineRule
 from metalswarm.settings.writing.render import settings_text
+from metalswarm.swarm.state import SwarmState
 
 CHECKOUT = Path(__file__).parents[3]
 GOLDEN = CHECKOUT / "tests" / "golden" / "adopt"

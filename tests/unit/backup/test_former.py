@@ -1,7 +1,5 @@
 """The choice of backups for a restore, and the managers and Consul servers that they know."""
 
-from __future__ import annotations
-
 import base64
 from pathlib import Path
 

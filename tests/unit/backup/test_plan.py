@@ -1,7 +1,5 @@
 """What brings a lost quorum back, and what must not be touched."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

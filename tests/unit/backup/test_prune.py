@@ -1,7 +1,5 @@
 """`backup.keep` deletes only the cluster's own backups."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from metalswarm.commands.cluster_backup.backup import BackupKind, Label, _prune, seal

@@ -1,7 +1,5 @@
 """The raft directory of a manager is found in the folder that its engine uses, on a real sshd with real files."""
 
-from __future__ import annotations
-
 import io
 import os
 import tarfile

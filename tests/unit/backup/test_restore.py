@@ -1,7 +1,5 @@
 """The guards against a restore that would create a second swarm."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from pathlib import Path
 from types import SimpleNamespace

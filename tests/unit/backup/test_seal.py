@@ -1,7 +1,5 @@
 """A backup opens with its seed, whole and unchanged, or not at all."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.commands.cluster_backup.backup import BackupKind, Label, read_label, seal, unseal

@@ -1,7 +1,5 @@
 """A Consul snapshot counts only when its own sums say that it is whole."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import tarfile

@@ -1,7 +1,5 @@
 """Report of the comparison with Ansible, and its summary in the README."""
 
-from __future__ import annotations
-
 from bench.ansible.processor import Used
 from bench.ansible.programs import parse_samples
 from bench.ansible.report import (

@@ -1,5 +1,3 @@
-import subprocess
-
 import pytest
 
 from bench.failures.events import EVENTS
@@ -41,8 +39,3 @@ def test_a_long_pause_or_a_lost_write_misses_the_goal(event, result, is_met):
 def test_the_manual_has_a_row_for_each_event():
     page = (CHECKOUT / "docs/failures/downtime.md").read_text()
     assert [name for name, event in EVENTS.items() if f"| {event.title} |" not in page] == []
-
-
-@pytest.mark.parametrize("target", ["bench-floating", "bench-https"])
-def test_the_released_targets_run_this_benchmark(target):
-    assert "-m bench.failures" in subprocess.check_output(["make", "--dry-run", target], cwd=CHECKOUT, text=True)

@@ -1,7 +1,5 @@
 """Figures, rules, tables and plot of the benchmarks."""
 
-from __future__ import annotations
-
 import xml.etree.ElementTree as ET
 from dataclasses import replace
 

@@ -1,10 +1,6 @@
 """FRU information written from its definition, as a factory does; shares no code with what reads it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-
-__all__ = ["fru_image", "text_field"]
 
 
 def text_field(text: str) -> bytes:

@@ -1,7 +1,5 @@
 """What goes over the wire before a login, as bytes."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """FRU information: read in pieces, and damaged in every place."""
 
-from __future__ import annotations
-
 import struct
 from dataclasses import fields
 from pathlib import Path

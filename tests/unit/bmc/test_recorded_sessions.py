@@ -1,7 +1,5 @@
 """Whole sessions byte for byte: with the same random bytes the console must send what it sent when recorded."""
 
-from __future__ import annotations
-
 import random
 import socket
 import threading

@@ -1,7 +1,5 @@
 """What a BMC says of a refusal, whatever shape it says it in, and never with a password in it."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Paths as a BMC names them: taken where they are plain paths of its own, and nothing else."""
 
-from __future__ import annotations
-
 import json
 from types import SimpleNamespace
 from typing import Any

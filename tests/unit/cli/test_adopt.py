@@ -1,7 +1,5 @@
 """`metalswarm adopt` without a swarm: what it refuses before it dials, and the project that it creates."""
 
-from __future__ import annotations
-
 import os
 import shlex
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`metalswarm ci` without a stack that could be updated: the merge before a preview, and the list of stacks."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

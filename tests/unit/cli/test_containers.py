@@ -1,7 +1,5 @@
 """`ps`, `logs`, `exec` and `run` find the right container, and a one-off container disturbs no service."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """What `metalswarm discover` refuses before it asks anybody, and its exit code."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import contextlib
 import json
 import signal
@@ -11,11 +9,14 @@ from typer.testing import CliRunner
 
 from metalswarm import context as context_module
 from metalswarm.cli import doctor
+from metalswarm.cluster.verdict import Check
 from metalswarm.commands.doctor import examine as room
-from metalswarm.commands.doctor.report import CHECKS, Check, Examination, Finding, Report
+from metalswarm.commands.doctor.report import CHECKS, Examination, Finding, Report
 from metalswarm.errors import SettingsError
 from metalswarm.project import stack
-from metalswarm.settings.spec import Deadlines, DockerSpec, Fleet, Limits, ReadyFloors
+from metalswarm.settings.sections.docker import DockerSpec
+from metalswarm.settings.sections.limits import Deadlines, Limits
+from metalswarm.settings.spec import Fleet, ReadyFloors
 
 FLEET = Fleet("shop/prod", {}, {}, Limits(), Deadlines(), ReadyFloors(), DockerSpec(), None)
 WELL = dict.fromkeys(CHECKS, Check("-")) | {

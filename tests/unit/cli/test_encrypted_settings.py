@@ -1,7 +1,5 @@
 """Commands that read a stack file in which Pulumi has encrypted a setting."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

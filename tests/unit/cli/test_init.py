@@ -1,7 +1,5 @@
 """First settings of a stack: valid at once, nothing is erased, no file is replaced."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Names that there are not, given to any command that takes one: exit code 2, and which there are."""
 
-from __future__ import annotations
-
 import signal
 import sys
 

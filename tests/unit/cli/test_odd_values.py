@@ -1,7 +1,5 @@
 """Odd values for every argument and option of every command: each is answered in words, never with a traceback."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

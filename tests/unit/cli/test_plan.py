@@ -1,7 +1,5 @@
 """`metalswarm plan` without the engine: its arguments, and which approvals count."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

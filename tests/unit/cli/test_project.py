@@ -1,7 +1,5 @@
 """Errors around the Pulumi CLI. A person in a shell types what they say, with the real CLI and a local backend."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

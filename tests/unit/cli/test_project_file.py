@@ -1,7 +1,5 @@
 """A damaged Pulumi.yaml: every command that reads the stack names the file and its cure."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`metalswarm backup`, `recover` and `restore`: what they ask, print and refuse; the acts themselves are replaced."""
 
-from __future__ import annotations
-
 import base64
 from pathlib import Path
 

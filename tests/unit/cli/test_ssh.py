@@ -1,7 +1,5 @@
 """`metalswarm ssh` as a person types it, against a real sshd."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import contextlib
 import json
 import signal
@@ -11,12 +9,15 @@ import pytest
 from typer.testing import CliRunner
 
 from metalswarm import context as context_module
+from metalswarm.advice import Problem
 from metalswarm.cli import status
 from metalswarm.cluster.statement import Statement
+from metalswarm.cluster.verdict import Check
 from metalswarm.commands.status import observe
+from metalswarm.commands.status.findings import LAYERS, HostStatus
 from metalswarm.commands.status.last_update import DeployedService
-from metalswarm.commands.status.report import LAYERS, Check, FleetStatus, HostStatus
-from metalswarm.commands.status.stacks import Problem, ServiceStatus, StackStatus
+from metalswarm.commands.status.report import FleetStatus
+from metalswarm.commands.status.stacks import ServiceStatus, StackStatus
 from metalswarm.errors import InputError
 from metalswarm.project import stack
 from metalswarm.settings.data_folder import DataFolder

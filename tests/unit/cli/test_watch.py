@@ -1,7 +1,5 @@
 """Lines about a running update."""
 
-from __future__ import annotations
-
 from rich.console import Console
 
 from metalswarm.cli.watch import _news, _shown, _table

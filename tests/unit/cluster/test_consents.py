@@ -1,7 +1,5 @@
 """Each kind of consent works once, and the advice for a used one gives it again."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

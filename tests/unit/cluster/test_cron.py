@@ -1,7 +1,5 @@
 """Due times of cron expressions."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from itertools import islice
 

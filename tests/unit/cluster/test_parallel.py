@@ -1,10 +1,7 @@
-from __future__ import annotations
-
 import json
 
 import pytest
 
-from metalswarm.cluster import diff
 from metalswarm.cluster.parallel import advice, hosts_at_once, needed_operations, order_of_hosts
 from metalswarm.errors import PlanRefused
 from metalswarm.settings.load import load_fleet
@@ -55,10 +52,6 @@ def test_hosts_that_wait_in_a_wave_leave_room_for_the_one_that_is_reinstalled(tm
 def test_an_environment_that_says_enough_needs_no_advice(fleet) -> None:
     assert advice(fleet, WELL) == []
     assert advice(fleet, {**WELL, "PULUMI_PARALLEL": "13", "PULUMI_CONTINUE_ON_ERROR": "1"}) == []
-
-
-def test_a_released_program_finds_the_advice_where_it_was() -> None:
-    assert diff.advice is advice
 
 
 def test_an_engine_without_a_place_for_each_manager_is_refused_with_the_number_to_set(fleet) -> None:

@@ -19,8 +19,8 @@ from metalswarm.cluster.quorum import (
     refusals,
     tolerance,
 )
-from metalswarm.cluster.verdict import Wait
-from metalswarm.machine.plan import BootDisk, BootState, Install, Keep, MissingMarker, Probe, Refuse, decide_boot
+from metalswarm.cluster.verdict import Keep, Refuse, Wait
+from metalswarm.machine.plan import BootDisk, BootState, Install, MissingMarker, Probe, decide_boot
 from metalswarm.settings.codec import decode, encode
 from metalswarm.swarm.plan import (
     Adopt,

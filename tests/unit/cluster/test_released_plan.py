@@ -1,7 +1,5 @@
 """Plans in the states of earlier releases, against the settings of the same update."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Which changes are worth a backup before."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Refusals of a state that Pulumi's own commands have changed. tests/engine runs the commands themselves."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.cluster.stored_resources import StoredResource, refuse_foreign_resources, refuse_second_creation

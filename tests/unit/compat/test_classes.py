@@ -1,7 +1,5 @@
 """States of earlier releases open in this one."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys
@@ -53,13 +51,3 @@ for stored in (b"power\\nPdu", b"power\\nPowerProvider", b"hook\\nHookProvider")
     print(dill.loads(b"cproviders." + stored + b"\\n.").__module__)
 """
     assert python(tmp_path, program) == ["providers.power", "metalswarm.providers.power", "metalswarm.providers.hook"]
-
-
-def test_a_released_import_path_gives_the_same_module_as_the_present_one(tmp_path: Path) -> None:
-    program = """
-from importlib import import_module
-
-for name in ("components.docker_host", "providers.unsaved", "providers.server.runtime"):
-    print(import_module(name) is import_module(f"metalswarm.{name}"))
-"""
-    assert python(tmp_path, program) == ["True"] * 3

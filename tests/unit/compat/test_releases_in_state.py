@@ -1,7 +1,5 @@
 """An older release does not update the state of a newer one without consent, and its commands warn."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.compat import releases

@@ -1,7 +1,5 @@
 """The fleets that components are built from."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

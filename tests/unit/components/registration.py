@@ -1,7 +1,5 @@
 """A program's components registered without an engine: every resource with its inputs, edges and options."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Iterator
@@ -22,8 +20,6 @@ from pulumi.runtime.proto import source_pb2
 from metalswarm.components.internal.fleet import build_fleet
 from metalswarm.runtime.program import sdk
 from metalswarm.settings.spec import Fleet
-
-__all__ = ["Echo", "Registered", "event_loop", "register"]
 
 
 @dataclass(frozen=True)

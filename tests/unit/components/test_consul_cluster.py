@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 from metalswarm.cluster.fleet_plan import FleetPlan
 from metalswarm.settings.codec import decode
 

@@ -1,7 +1,5 @@
 """The end of the program in `pulumi destroy`; tests/engine/test_destroy.py has the real engine."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pulumi

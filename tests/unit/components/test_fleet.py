@@ -1,7 +1,5 @@
 """The whole graph: edges by `.id` alone, one URN a host and link for every purpose, and the dev stack's wiring."""
 
-from __future__ import annotations
-
 import base64
 from pathlib import Path
 

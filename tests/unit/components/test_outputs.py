@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 from metalswarm.components.internal.outputs import fleet_outputs
 from tests.unit.small_fleet import document, small_fleet
 

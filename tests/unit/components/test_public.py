@@ -1,7 +1,5 @@
 """The four components in programs that run with Pulumi's mocks, as the unit tests of a user do."""
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import json

@@ -1,7 +1,5 @@
 """Components use only the public Pulumi SDK. Its internals belong in `metalswarm/runtime`."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 from pathlib import Path

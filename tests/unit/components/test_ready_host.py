@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 from tests.unit.components.registration import register
 from tests.unit.small_fleet import document, small_fleet
 

@@ -1,7 +1,5 @@
 """Compose files that a running stack may have, and that an update refuses, stop no refresh and no destroy."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pulumi

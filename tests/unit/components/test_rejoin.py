@@ -1,7 +1,5 @@
 """What follows the only voter of a cluster into another incarnation: nothing, unless `last` is waived."""
 
-from __future__ import annotations
-
 from tests.unit.components.registration import register
 from tests.unit.small_fleet import document, small_fleet
 

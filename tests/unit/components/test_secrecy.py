@@ -1,7 +1,5 @@
 """Secret arguments of components, in programs that run with Pulumi's mocks."""
 
-from __future__ import annotations
-
 import json
 
 import pulumi

@@ -1,6 +1,3 @@
-from __future__ import annotations
-
-
 def test_the_ring_forms_and_every_other_node_waits_for_it(told) -> None:
     assert "RingFormed blue" not in told["ManagerNode n1"].after
     assert "RingFormed blue" in told["ManagerNode n2"].after

@@ -1,7 +1,5 @@
 """A Docker stack `shop` from files as a user writes them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """A build gets no secret and lacks no file unnoticed, and its tag follows all its inputs."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """With `build: true`, an image's tag changes with the inputs of its build, and with nothing else."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Edits of Docker stacks, and the lines of the preview."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

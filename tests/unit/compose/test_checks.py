@@ -1,7 +1,5 @@
 """Docker stacks that cannot work, and what the preview says to them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A Compose project with a Traefik of its own, in a cluster with `https`."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.compose.normal_form import normalise_here

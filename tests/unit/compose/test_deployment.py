@@ -1,7 +1,5 @@
 """Compose files as `docker stack deploy` gets them."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest
@@ -10,7 +8,7 @@ from metalswarm.compose.deployment import deployment_of
 from metalswarm.compose.normal_form import has_docker, normalise_here
 from metalswarm.compose.source import StackFiles
 from metalswarm.settings.problems import Problems
-from metalswarm.settings.spec import DockerStackSpec
+from metalswarm.settings.sections.docker import DockerStackSpec
 
 SEED = b"s" * 32
 SHOP = """

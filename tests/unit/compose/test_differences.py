@@ -1,7 +1,5 @@
 """Files mean what they mean in Docker Compose, without a setting, and whether or not a machine has that program."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """A build gets no file that Docker leaves out. The witness is Docker's own library, moby/patternmatcher."""
 
-from __future__ import annotations
-
 import json
 import random
 import subprocess

@@ -1,7 +1,5 @@
 """Compose files that cannot be read, and places in those that can."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.compose.syntax.document import find_line, read_document, replace, texts

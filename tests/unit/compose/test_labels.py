@@ -1,7 +1,5 @@
 """A label of Metalswarm has its effect, or the user is told."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.compose.normal_form import normalise_here

@@ -1,7 +1,5 @@
 """Keys that Compose and Swarm spell alike, but that mean something else in Swarm."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

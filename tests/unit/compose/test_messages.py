@@ -1,7 +1,5 @@
 """Notes and refusals about a Compose project are short, name their cause, and come before the memory is full."""
 
-from __future__ import annotations
-
 import os
 import tracemalloc
 from pathlib import Path

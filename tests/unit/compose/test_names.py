@@ -1,7 +1,5 @@
 """Names in Docker that follow the content."""
 
-from __future__ import annotations
-
 from metalswarm.compose.syntax.names import config_name, secret_name, volume_name
 
 SEED = bytes(range(32))

@@ -1,7 +1,5 @@
 """What users see of Docker's messages."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.compose.normal_form import config_command, read_config

@@ -1,7 +1,5 @@
 """Texts and sizes that Docker takes, on their way to Docker and back."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.compose.normal_form import normalise_here
@@ -9,7 +7,7 @@ from metalswarm.compose.source import Source, StackFiles
 from metalswarm.compose.syntax.document import write_document
 from metalswarm.compose.syntax.variables import escape
 from metalswarm.settings.problems import Problems
-from metalswarm.settings.spec import DockerStackSpec
+from metalswarm.settings.sections.docker import DockerStackSpec
 from tests.unit.compose.test_prepare import with_docker
 
 ODD = ["🚀", "a\\ud83d\\ude80", "\x7f", "\x85", "\u2028", "\x9f", "\ufeff", 'q"\\u0041\\', "${HOME} $$", "\x01\t\n"]

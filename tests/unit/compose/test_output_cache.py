@@ -1,7 +1,5 @@
 """Unchanged Docker stacks start no program, and no change goes unnoticed."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from functools import partial

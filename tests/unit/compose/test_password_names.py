@@ -1,7 +1,5 @@
 """The name of a variable tells whether its default is a published password."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.compose.syntax.document import read_document

@@ -1,7 +1,5 @@
 """A database that keeps its data gets no new password, unless the user has set it there."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """Portainer's Docker stack, as Docker's own command reads it."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.compose.generated.portainer import AGENTS, SERVER

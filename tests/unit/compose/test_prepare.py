@@ -1,7 +1,5 @@
 """Docker stacks of a cluster, read by Docker's own command and checked together."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

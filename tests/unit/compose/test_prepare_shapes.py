@@ -1,7 +1,5 @@
 """Compose files in the shapes that teams have, from the file to the plan."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

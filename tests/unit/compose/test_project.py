@@ -1,7 +1,5 @@
 """With `compose: true`, Docker Compose reads the files, and values from `.env` stay private."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

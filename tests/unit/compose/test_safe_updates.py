@@ -1,7 +1,5 @@
 """The update settings that `safe_updates` fills in, and the order of a release."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.compose.services.safe_updates import with_safe_updates

@@ -1,12 +1,10 @@
 """What is refused before Docker reads a Compose file."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.compose.source import StackFiles
 from metalswarm.settings.problems import Problems
-from metalswarm.settings.spec import DockerStackSpec
+from metalswarm.settings.sections.docker import DockerStackSpec
 
 FILE = "stack.yml"
 

@@ -1,7 +1,5 @@
 """Shapes of Compose files that teams have, from file to normal form."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 
@@ -10,7 +8,7 @@ import pytest
 from metalswarm.compose.normal_form import has_docker, normalise_here
 from metalswarm.compose.source import Source, StackFiles
 from metalswarm.settings.problems import Problems
-from metalswarm.settings.spec import DockerStackSpec
+from metalswarm.settings.sections.docker import DockerStackSpec
 
 needs_docker = pytest.mark.skipif(not has_docker(), reason="needs the docker command, version 23 or newer")
 
@@ -109,7 +107,7 @@ ONE_FILE = {
         "image",
         "nginx",
     ),
-    "UTF-16 of a Windows shell": ("services:\n  web: {image: nginx}\n".encode("utf-16"), "image", "nginx"),
+    "a byte order mark": ("services:\n  web: {image: nginx}\n".encode("utf-8-sig"), "image", "nginx"),
     "an empty document at the end": (WEB + "}}\n---\n", "image", "nginx"),
     "a tag of `docker compose`": (WEB + ", ports: !reset []}}", "image", "nginx"),
     "a dollar sign": (WEB + ", environment: {PRICE: 5$$}}}", "environment", {"PRICE": "5$"}),

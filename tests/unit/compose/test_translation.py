@@ -1,7 +1,5 @@
 """What Swarm spells differently is translated, and the rest is named."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

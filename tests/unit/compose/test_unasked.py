@@ -3,8 +3,6 @@
 `cases/release-0.6.json` has files, and the plans that commit 2b0453d0 has stored for them.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """An application with uploads and a database: its update settings, and what the preview says about its domain."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

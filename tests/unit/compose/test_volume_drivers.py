@@ -1,7 +1,5 @@
 """A volume gets other storage only with a new name, because Docker never changes an existing one."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.compose.previews.volume_drivers import DRIVERS, ignored_drivers

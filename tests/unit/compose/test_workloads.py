@@ -1,7 +1,5 @@
 """The key `workloads` of a cluster as a Docker stack."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 
@@ -15,7 +13,7 @@ from metalswarm.compose.stacks import read_sources
 from metalswarm.errors import SettingsError
 from metalswarm.settings.load import load_fleet
 from metalswarm.settings.problems import Problems
-from metalswarm.settings.spec import DockerStackSpec
+from metalswarm.settings.sections.docker import DockerStackSpec
 
 SEED = bytes(range(32))
 REST = """

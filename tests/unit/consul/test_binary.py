@@ -1,7 +1,5 @@
 """A host gets a Consul binary that runs on its CPU, through a real sshd from a real HTTP server."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from typing import Any

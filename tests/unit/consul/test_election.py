@@ -1,7 +1,5 @@
 """Requests to Consul while its servers elect a leader."""
 
-from __future__ import annotations
-
 from contextlib import AbstractContextManager, nullcontext
 from functools import cache
 from operator import call

@@ -22,7 +22,8 @@ from metalswarm.consul.register import (
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.pki.secrets import ClusterSecrets
 from metalswarm.settings.access import Access
-from metalswarm.settings.spec import Artifact, Identity
+from metalswarm.settings.sections.artifact import Artifact
+from metalswarm.settings.sections.swarm import Identity
 
 GOLDEN = Path(__file__).parents[2] / "golden" / "consul"
 SECRETS = ClusterSecrets.derive(bytes(range(32)), "blue", Identity())

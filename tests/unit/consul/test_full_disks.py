@@ -1,7 +1,5 @@
 """Waits for a Consul server whose disk is full, with a real file system."""
 
-from __future__ import annotations
-
 import subprocess
 from types import SimpleNamespace
 

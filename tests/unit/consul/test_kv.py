@@ -1,7 +1,5 @@
 """Keys in the key-value store of Consul 1.21.5, which refuses URLs with most special characters."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re
@@ -16,7 +14,7 @@ from metalswarm.consul.node_list import is_listed, remove_entry, replace_old_ent
 from metalswarm.consul.register import node_key
 from metalswarm.consul.spec import NO_ARTIFACT, MemberSpec
 from metalswarm.settings.access import Access
-from metalswarm.settings.spec import Identity
+from metalswarm.settings.sections.swarm import Identity
 from metalswarm.swarm.record import ConsulRecord
 
 NODES = "docker-swarm/docker/swarm/nodes"

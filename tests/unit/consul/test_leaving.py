@@ -1,7 +1,5 @@
 """Removal of a host from Consul by the other servers."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

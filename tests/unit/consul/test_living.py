@@ -1,7 +1,5 @@
 """What a wait for a cluster tells while its hosts do not answer; the waiting and the SSH are real."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator
 from pathlib import Path

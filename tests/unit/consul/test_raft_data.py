@@ -1,7 +1,5 @@
 """Recognition of servers by their files; the script runs in a real shell."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A cluster gets the built-in Consul release without a setting, and changes its release only as Consul supports."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The reload of an agent that refuses the management token."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from unittest.mock import Mock
 

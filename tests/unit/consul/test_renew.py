@@ -1,7 +1,5 @@
 """Renewal of expired certificates before an update needs Consul."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext

@@ -1,7 +1,5 @@
 """Calls while a cluster is moved to new secrets: the wanted ones first, older ones only where they are still in use."""
 
-from __future__ import annotations
-
 import json
 
 import httpx
@@ -14,7 +12,7 @@ from metalswarm.consul.secrets import ensure_management, is_stale
 from metalswarm.pki.authority import generations_in, trusted
 from metalswarm.pki.secrets import ClusterSecrets
 from metalswarm.settings.secrets.seeds import rotation_number
-from metalswarm.settings.spec import Identity
+from metalswarm.settings.sections.swarm import Identity
 
 SEED = bytes(range(32))
 

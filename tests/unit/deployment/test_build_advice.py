@@ -1,7 +1,5 @@
 """The next step after a failed build names the cause. `test_builder.py` has the cases that a real engine can show."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from types import SimpleNamespace
 

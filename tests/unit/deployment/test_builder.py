@@ -1,7 +1,5 @@
 """Builds on a real Docker Engine without a network, with BuildKit and with the classic builder."""
 
-from __future__ import annotations
-
 import io
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Bindings of services that are deployed, and of those that are not."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.compose.deployment import Deployment

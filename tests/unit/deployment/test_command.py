@@ -1,7 +1,5 @@
 """What a manager gets to run Docker's own command."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The reasons for which one Docker stack waits for another."""
 
-from __future__ import annotations
-
 from contextvars import ContextVar
 from threading import Barrier
 

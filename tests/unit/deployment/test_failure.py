@@ -1,7 +1,5 @@
 """What a failed release leaves in the state."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.compose.source import Source

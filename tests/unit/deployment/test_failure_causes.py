@@ -1,7 +1,5 @@
 """The causes in the error of a failed release."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

@@ -1,7 +1,5 @@
 """Which services an update restarts to open their ports. `tests/lab/test_ingress.py` proves that a restart does it."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from dataclasses import replace
 from itertools import count

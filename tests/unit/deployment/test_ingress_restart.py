@@ -1,7 +1,5 @@
 """A restart of all tasks never leaves a service without replicas."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """What goes before the Docker stacks of the settings are deployed, and what is refused."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from metalswarm.compose.deployment import Deployment

@@ -1,7 +1,5 @@
 """Decisions of a release that depend on the services that run already."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.compose.deployment import deployment_of

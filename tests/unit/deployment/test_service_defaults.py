@@ -1,7 +1,5 @@
 """The defaults of services: who gets them, and that an engine's version restarts no service."""
 
-from __future__ import annotations
-
 import copy
 from pathlib import Path
 from typing import Any

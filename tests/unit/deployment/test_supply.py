@@ -1,7 +1,5 @@
 """A build that fails stops the release. `tests/lab/test_builds.py` has a real one."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

@@ -1,7 +1,5 @@
 """The changes of several Docker stacks, in real threads."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager, nullcontext
 from functools import partial
 from types import SimpleNamespace

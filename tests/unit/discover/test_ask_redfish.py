@@ -1,7 +1,5 @@
 """The machine behind a BMC as Redfish tells it: what each resource says, and what makers leave in it."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

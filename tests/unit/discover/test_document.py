@@ -1,7 +1,5 @@
 """Files that are added to: what was there stays, byte for byte."""
 
-from __future__ import annotations
-
 import pytest
 import yaml
 

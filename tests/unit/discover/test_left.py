@@ -1,7 +1,5 @@
 """What is left to decide after a look at a range: the exit code says it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """What others said, on one line."""
 
-from __future__ import annotations
-
 import pytest
 import yaml
 

@@ -1,7 +1,5 @@
 """Which machines the found ones are, by what they say of themselves."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.bmc.ipmi.commands import likely_uuid, readings

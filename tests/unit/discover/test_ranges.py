@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.commands.discover.scan import MOST, parse_ranges

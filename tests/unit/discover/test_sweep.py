@@ -1,7 +1,5 @@
 """Pings to 250 addresses of loopback, 20 of them BMCs: counted, and on a clock that says how long it would take."""
 
-from __future__ import annotations
-
 import threading
 import time
 

@@ -1,7 +1,5 @@
 """What was found, as files that `metalswarm validate` takes."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The preparation of an engine's restart, which may never follow."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The files that a build gets, the hosts and layers of its delivery, and the images that are removed."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

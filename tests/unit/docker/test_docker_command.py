@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from metalswarm.docker import package
-from metalswarm.settings.spec import Deadlines
+from metalswarm.settings.sections.limits import Deadlines
 from metalswarm.wait import Run
 
 

@@ -1,7 +1,5 @@
 """Pending fixes of the engine and its runtime, with real apt and dpkg."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest
@@ -9,7 +7,7 @@ import pytest
 from metalswarm.docker.fixes import choose_fixes, find_fixes, install_fixes
 from metalswarm.docker.package import ensure_package
 from metalswarm.docker.spec import STARTED, EngineSpec
-from metalswarm.settings.spec import Deadlines
+from metalswarm.settings.sections.limits import Deadlines
 from metalswarm.wait import Run
 from tests.unit.host.debian_root import debian_root
 

@@ -3,8 +3,6 @@
 `tests/recorded/images` has the answers of two Docker Engines 26.1.5 about an image that one loaded from the other.
 """
 
-from __future__ import annotations
-
 import copy
 import json
 from pathlib import Path

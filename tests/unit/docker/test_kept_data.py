@@ -1,7 +1,5 @@
 """Data of a kept engine, whose folder only the engine knows. The scripts run in a real shell, on folders made here."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """Every managed engine has limits for logs, images and open files, unless the settings say otherwise."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

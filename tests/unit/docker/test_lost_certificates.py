@@ -1,7 +1,5 @@
 """A refresh notices that the engine's TLS files are gone, before the next boot does."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from types import SimpleNamespace
 

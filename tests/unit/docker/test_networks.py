@@ -1,7 +1,5 @@
 """Networks that Docker creates by itself: which ones, and whom they would cut off."""
 
-from __future__ import annotations
-
 import ipaddress
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Docker's rules in a real packet filter, before and after somebody removes them."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import nullcontext

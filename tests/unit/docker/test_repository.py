@@ -1,7 +1,5 @@
 """Docker's repository for each system. tests/lab/test_dnf.py runs apt and dnf with it."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The reference of the commands, written from the texts of `--help`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Any

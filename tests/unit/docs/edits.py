@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-__all__ = ["apply"]
-
 
 def apply(text: str, diff: str) -> str:
     """`text` after the edit that a diff block shows: lines with ' ' or '-' must be there, one after the other, once.

@@ -1,13 +1,9 @@
 """The documents as data: links, headings, code."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from dataclasses import dataclass
 from pathlib import Path
-
-__all__ = ["CHECKOUT", "Block", "Document", "documents"]
 
 CHECKOUT = Path(__file__).resolve().parents[3]
 

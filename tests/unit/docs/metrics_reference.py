@@ -4,8 +4,10 @@ import re
 from datetime import UTC, datetime
 from unittest.mock import Mock
 
+from metalswarm.cluster.verdict import Check
+from metalswarm.commands.status.findings import NOT_ASKED, HostStatus
 from metalswarm.commands.status.prometheus import format_metrics
-from metalswarm.commands.status.report import NOT_ASKED, Check, FleetStatus, HostStatus
+from metalswarm.commands.status.report import FleetStatus
 from metalswarm.commands.status.stacks import ServiceStatus, StackStatus
 from metalswarm.features.notify.status import NotifyStatus
 from metalswarm.features.schedules.status import ClusterJobs, JobStatus

@@ -1,7 +1,5 @@
 """The references of the inventory and the stack file, written from their JSON schemas."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """The example for ISC DHCP in the installation guide, read by ISC's own server."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from pathlib import Path

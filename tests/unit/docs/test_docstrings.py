@@ -1,7 +1,5 @@
 """First words of docstrings: a verb for a function, a noun for a class or module."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """What the documents name exists: links, commands, options, variables, files."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import re

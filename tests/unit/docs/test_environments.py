@@ -1,7 +1,5 @@
 """The files of the guide "Staging and production" are valid after each of its edits. A lab test follows the guide."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """docs/development/faults.md lists every kind of fault."""
 
-from __future__ import annotations
-
 import re
 
 from lab.faults.kinds import KINDS

@@ -4,8 +4,6 @@ After a change of the preview, rewrite the guides and read the diff: `UPDATE_GOL
 That needs the `docker` command, whose results for the Compose files are kept in `normal_forms.json`.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import os

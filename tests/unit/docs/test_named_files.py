@@ -1,7 +1,5 @@
 """Texts for operators name only what an installed package has: no files and commands of a checkout."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Ports of a cluster in the documents, against those that its hosts connect to."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

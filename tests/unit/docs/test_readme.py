@@ -1,7 +1,5 @@
 """Samples of the README: settings are valid, commands print what is shown."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 
@@ -10,11 +8,11 @@ import yaml
 from typer.testing import CliRunner
 
 from metalswarm.cli.init import app as init
-from metalswarm.commands.status.report import LAYERS
+from metalswarm.commands.status.findings import LAYERS
 from metalswarm.consul import spec as paths
 from metalswarm.docker.spec import TLS_PORT
 from metalswarm.settings.load import load_fleet
-from metalswarm.settings.spec import SwarmSpec
+from metalswarm.settings.sections.swarm import SwarmSpec
 from tests.unit.docs.edits import apply
 from tests.unit.docs.markdown import CHECKOUT, Document, documents
 

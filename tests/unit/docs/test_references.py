@@ -1,7 +1,5 @@
 """The generated references are current. `make docs` rewrites them."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

@@ -1,7 +1,5 @@
 """Settings in the documents: snippets are accepted, tables name every key and the deadlines' defaults."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any
@@ -15,7 +13,7 @@ from metalswarm.settings.models.stack_model import (
     FleetModel,
 )
 from metalswarm.settings.models.workloads_model import WorkloadsModel
-from metalswarm.settings.spec import Deadlines
+from metalswarm.settings.sections.limits import Deadlines
 from metalswarm.settings.validate import json_schema, validate_files
 from tests.unit.docs.markdown import CHECKOUT, documents
 

@@ -1,7 +1,5 @@
 """The manual as a site."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Codes that findings are left out by."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

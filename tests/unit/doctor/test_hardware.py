@@ -1,11 +1,10 @@
 """Findings about hardware health and firmware versions."""
 
-from __future__ import annotations
-
 from metalswarm.bmc.interface import Health, Versions
+from metalswarm.cluster.verdict import Check
 from metalswarm.commands.doctor.findings import CODES, judge
 from metalswarm.commands.doctor.hardware import version_findings
-from metalswarm.commands.doctor.report import BmcStatus, Check, HardwareStatus, HostState, Machine, Trouble
+from metalswarm.commands.doctor.report import BmcStatus, HardwareStatus, HostState, Machine, Trouble
 
 N1 = Machine("n1", "10.77.1.11", "10.9.1.11")
 

@@ -1,7 +1,5 @@
 """What sights of BMCs and hosts come to, against golden ones: words, findings, next steps."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

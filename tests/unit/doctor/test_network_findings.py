@@ -1,7 +1,5 @@
 """Findings about forwarding and firewalls."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.commands.doctor.findings import CODES, judge

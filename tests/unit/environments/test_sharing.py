@@ -1,7 +1,5 @@
 """What two stacks share is recognised from their public state."""
 
-from __future__ import annotations
-
 import base64
 import json
 from dataclasses import replace

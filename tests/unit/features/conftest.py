@@ -1,7 +1,5 @@
 """The resources of one host, asked as the engine asks them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -4,8 +4,6 @@ The lab runs the same features on real systems: `test_features.py`, `test_firewa
 `test_patches.py`.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re
@@ -17,7 +15,7 @@ from types import SimpleNamespace
 import asyncssh
 
 from metalswarm.actions import Action, Verb
-from metalswarm.cluster.rollout_state.slots import Neighbours
+from metalswarm.cluster.rollout_state.plan import Neighbours
 from metalswarm.context import Context
 from metalswarm.docker.spec import EngineStatus
 from metalswarm.errors import HostError, HostFault

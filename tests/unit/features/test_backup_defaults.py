@@ -1,7 +1,5 @@
 """Backups without a setting: their keepers, their limits, and the states from before."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.errors import SettingsError

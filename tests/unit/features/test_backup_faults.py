@@ -1,7 +1,5 @@
 """Causes and cures for the faults of a repository, with the real restic."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import socket

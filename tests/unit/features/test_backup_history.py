@@ -1,7 +1,5 @@
 """Copies between backup repositories, and the setup of a repository. `tests/simulator/test_keepers.py` has updates."""
 
-from __future__ import annotations
-
 import json
 import shutil
 

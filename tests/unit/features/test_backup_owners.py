@@ -1,7 +1,5 @@
 """Two stacks with one seed, one cluster name and one repository. The scripts run with real restic."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """The backup and restore of pinned directories on a host, with real restic and rsync."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The scripts of volume backups, with real restic and rsync. Directories replace Docker and the backup server."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

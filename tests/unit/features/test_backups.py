@@ -1,7 +1,5 @@
 """The settings, files and status of volume backups. `tests/lab/test_backups.py` runs them."""
 
-from __future__ import annotations
-
 import mmap
 import subprocess
 from contextlib import nullcontext

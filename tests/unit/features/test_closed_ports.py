@@ -1,7 +1,5 @@
 """The lists that the members of a cluster get for their closed ports, and what the preview and `status` say."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import replace

@@ -3,8 +3,6 @@
 n1 has the rules and a container on docker_gwbridge. All other machines are addresses of a second network namespace.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

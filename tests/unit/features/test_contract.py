@@ -1,7 +1,5 @@
 """What every host feature must do. A new feature needs a case here."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable

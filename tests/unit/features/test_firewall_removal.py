@@ -1,7 +1,5 @@
 """An update that removes the firewall admits no new host."""
 
-from __future__ import annotations
-
 from metalswarm.providers.fleet_plan import FleetPlanProvider
 from tests.unit.previewing import registered
 from tests.unit.providers.wire import arriving

@@ -1,7 +1,5 @@
 """Features on a host that an earlier update or a person has left in another state than the stored one."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A new feature is one package and one name in the list. With those alone, it passes the contract test."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The program that posts faults, with a real receiver."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import time

@@ -1,7 +1,5 @@
 """Messages about routes that the proxies do not serve."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict
 

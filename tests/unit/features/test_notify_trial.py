@@ -1,7 +1,5 @@
 """The test message for a new webhook, from a host's real Python to a real receiver."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Notifications at a real ntfy server, in a network namespace."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """A new cluster with a public address gets the private network without a setting, and a running one stays as it is."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """The line that follows the change of a feature."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.cluster.verdict import Difference

@@ -1,7 +1,5 @@
 """The program that starts scheduled jobs."""
 
-from __future__ import annotations
-
 import time
 from contextlib import nullcontext
 from functools import partial

@@ -1,7 +1,5 @@
 """`ssh_keys` revokes what it has listed, and nothing else. `tests/lab/test_security.py` has a real sshd."""
 
-from __future__ import annotations
-
 from functools import reduce
 
 import asyncssh

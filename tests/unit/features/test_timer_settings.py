@@ -1,7 +1,5 @@
 """Schedules and `notify` on the workstation: validation, previews, inputs and metrics."""
 
-from __future__ import annotations
-
 import ast
 
 import pytest

@@ -1,7 +1,5 @@
 """The rollout of several features of one host, and of edits that fail on the way."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.errors import HostError, HostFault

@@ -1,7 +1,5 @@
 """The watchdog's script, with messages of Docker 26.1, and its life on a host."""
 
-from __future__ import annotations
-
 import subprocess
 
 import pytest

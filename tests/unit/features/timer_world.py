@@ -1,7 +1,5 @@
 """A manager's Docker socket and files for the real programs of the timers. Tests play the part of the nodes."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

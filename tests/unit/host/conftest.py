@@ -1,7 +1,5 @@
 """Scripts for hosts run on this machine, whose own state must not matter."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

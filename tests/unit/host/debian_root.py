@@ -1,7 +1,5 @@
 """A throw-away Debian for real apt and dpkg: an overlay of this system without packages, network or other processes."""
 
-from __future__ import annotations
-
 import shlex
 import subprocess
 import tempfile

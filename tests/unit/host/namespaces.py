@@ -1,7 +1,5 @@
 """Two hosts that are network namespaces, for tests of packet filters."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys
@@ -11,8 +9,6 @@ from pathlib import Path
 
 from metalswarm.settings.access import Access
 from metalswarm.ssh.process import Completed
-
-__all__ = ["Host", "two_hosts"]
 
 _LISTEN = """
 import socket, sys

@@ -1,7 +1,5 @@
 """Release archives as vendors make them, and some as nobody should."""
 
-from __future__ import annotations
-
 import io
 import stat
 import tarfile

@@ -1,7 +1,5 @@
 """A host for package tests: scripts run in a real shell; dnf and rpm answer what real ones answered, in that order."""
 
-from __future__ import annotations
-
 import json
 import marshal
 import subprocess

@@ -1,7 +1,5 @@
 """Addresses that a cluster cannot use, on two network namespaces. n1 is the Consul server."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

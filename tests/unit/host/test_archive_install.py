@@ -1,7 +1,5 @@
 """Decisions of an installation, and the installation itself through a real sshd from a real HTTP server."""
 
-from __future__ import annotations
-
 import hashlib
 import tarfile
 import threading
@@ -25,7 +23,7 @@ from metalswarm.host.archive import (
     parse_seen,
 )
 from metalswarm.host.artifact import fetch, fetch_artifact
-from metalswarm.settings.spec import Artifact
+from metalswarm.settings.sections.artifact import Artifact
 from metalswarm.ssh.session import Ssh
 from tests.unit.host.releases import PROGRAM, tar_of, zip_of
 

@@ -1,7 +1,5 @@
 """Firewalls between two hosts of a cluster, with real packet filters in two network namespaces."""
 
-from __future__ import annotations
-
 import shlex
 import subprocess
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """A host held against `ready`: what is told of it, and that the next step fits what is wrong."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import dataclass, replace
 from types import SimpleNamespace
@@ -13,8 +11,8 @@ from metalswarm.errors import HostError, HostFault
 from metalswarm.host.facts import FileSystem, Skew
 from metalswarm.host.plan import shortfalls
 from metalswarm.host.ready import check_enough
+from metalswarm.settings.sections.limits import Deadlines
 from metalswarm.settings.sections.requirements import Expectations
-from metalswarm.settings.spec import Deadlines
 from metalswarm.wait import Run
 from tests.unit.host.test_host_plan import FACTS, SPEC
 

@@ -1,10 +1,9 @@
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest
 
-from metalswarm.host.facts import Disk, Facts, FileSystem, Nic, Skew
+from metalswarm.host.facts import Disk, Facts, FileSystem, Skew
+from metalswarm.host.hardware import Nic
 from metalswarm.host.plan import hardware, requirements, shortfalls
 from metalswarm.host.spec import ReadySpec
 from metalswarm.settings.sections.requirements import Amount, DiskKind, DiskSpec, Expectations, NicSpec

@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import os
 import subprocess
 
@@ -7,7 +5,8 @@ import pytest
 
 from metalswarm.errors import HostError, HostFault
 from metalswarm.host import hardware
-from metalswarm.host.facts import _SCRIPT, Disk, FileSystem, Nic, parse_facts
+from metalswarm.host.facts import _SCRIPT, Disk, FileSystem, parse_facts
+from metalswarm.host.hardware import Nic
 from metalswarm.host.plan import check_identity, degraded
 from metalswarm.host.spec import ReadySpec
 from metalswarm.settings.sections.requirements import DiskKind

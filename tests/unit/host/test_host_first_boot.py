@@ -1,7 +1,5 @@
 """Waiting for a system that answers before it has come up: scripts in a real shell, tools that answer as told."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

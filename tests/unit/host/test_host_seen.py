@@ -1,7 +1,5 @@
 """What a look at a host says of one that it cannot be sure of."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 

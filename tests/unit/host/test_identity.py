@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.host.identity import differences, is_replaced, other_bmc, refuse_other_metal

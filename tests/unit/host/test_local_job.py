@@ -1,7 +1,5 @@
 """Jobs on this workstation, run for real."""
 
-from __future__ import annotations
-
 import threading
 from pathlib import Path
 

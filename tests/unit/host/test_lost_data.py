@@ -1,7 +1,5 @@
 """An update does not replace data that is gone. The scripts run in a real shell, on folders made here."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -1,7 +1,5 @@
 """A network change is kept only if full-size packets reach a peer. The hosts and their switch are in memory."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import dataclass

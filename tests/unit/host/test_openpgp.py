@@ -1,7 +1,5 @@
 """Only the pinned OpenPGP key reaches a host. tests/lab/test_dnf.py uses keys that gpg has made."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 

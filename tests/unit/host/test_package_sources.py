@@ -1,7 +1,5 @@
 """Package sources that fail beside one that works, with real apt and a repository on loopback."""
 
-from __future__ import annotations
-
 import functools
 import hashlib
 import http.server

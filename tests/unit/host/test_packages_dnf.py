@@ -1,7 +1,5 @@
 """The RHEL family's decisions and commands against recordings of dnf 4.14 and rpm 4.18 at work on a real repository."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Whose work on a host's packages is waited for: the first boot's, and that of whoever holds a lock."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What a step reports as done survives a power cut: here, an ext4 file system that drops all unwritten changes."""
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import io

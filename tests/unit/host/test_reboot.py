@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.host.reboot import RebootMove, RebootNote, decide_reboot

@@ -1,7 +1,5 @@
 """Failed command of a script, as the shells of Debian and of RHEL run it."""
 
-from __future__ import annotations
-
 import subprocess
 
 import pytest

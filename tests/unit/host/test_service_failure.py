@@ -3,8 +3,6 @@
 The lines are those of Consul 1.15.4 and 1.22.7, and dockerd 20.10 to 29 with the files as a power cut leaves them.
 """
 
-from __future__ import annotations
-
 import shlex
 import subprocess
 from collections.abc import Sequence

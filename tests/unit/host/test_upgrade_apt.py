@@ -1,7 +1,5 @@
 """Upgrades and engine changes with real apt and dpkg. The lab's tests add systemd and needrestart."""
 
-from __future__ import annotations
-
 import os
 from types import SimpleNamespace
 
@@ -16,7 +14,7 @@ from metalswarm.features.upgrade.packages import download_packages, left_over, u
 from metalswarm.host.job import JobFailed
 from metalswarm.host.package_managers import Apt
 from metalswarm.host.packages import PROXY
-from metalswarm.settings.spec import Deadlines
+from metalswarm.settings.sections.limits import Deadlines
 from metalswarm.wait import Run
 from tests.unit.host.debian_root import debian_root
 

@@ -1,7 +1,5 @@
 """Power, boot flags and power restore policy as ipmi_sim, the small BMC and Redfish share them."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import signal

@@ -1,7 +1,5 @@
 """Command `metalswarm lab` without a running lab."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from ipaddress import IPv4Address

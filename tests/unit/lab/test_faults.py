@@ -1,7 +1,5 @@
 """Rules of faults, and the systemd units of faults in a host's system."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from dataclasses import dataclass

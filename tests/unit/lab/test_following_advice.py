@@ -1,7 +1,5 @@
 """What a test types when it follows the advice on the screen."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.lab.advice import advice_of, parts_of

@@ -1,7 +1,5 @@
 """Scripts on a host while its SSH server restarts, and scripts that fail."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Identity of an emulated machine: its firmware and its BMC agree, as on a real server."""
 
-from __future__ import annotations
-
 import pytest
 
 from lab.bmc.service import _guid

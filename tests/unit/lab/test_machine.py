@@ -1,7 +1,5 @@
 """Disk of a machine, and the firmware's decision at a start."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

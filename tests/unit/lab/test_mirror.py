@@ -1,7 +1,5 @@
 """Artifact mirror: package index, programs with their digests, and a first start after long builds."""
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import re

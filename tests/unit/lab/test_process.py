@@ -1,7 +1,5 @@
 """Daemons, and files that several processes share."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Register of the labs that are up, and the kernel limit that the first one raises and the last one restores."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Registry of the lab, read over HTTP as an engine reads it."""
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import io

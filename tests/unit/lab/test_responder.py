@@ -1,7 +1,5 @@
 """Hundreds of small BMCs in one process, served by one thread."""
 
-from __future__ import annotations
-
 import socket
 import threading
 

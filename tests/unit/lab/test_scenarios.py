@@ -1,7 +1,5 @@
 """Scenario files of tests/lab: valid, in a row, and each edit refused or allowed as the file says."""
 
-from __future__ import annotations
-
 import copy
 from pathlib import Path
 from typing import Any

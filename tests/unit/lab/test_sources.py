@@ -1,7 +1,5 @@
 """Choice of the apt sources for the hosts' base system."""
 
-from __future__ import annotations
-
 from lab.sources import DebianSource, choose_source
 from lab.spec import System
 

@@ -1,7 +1,5 @@
 """Names and addresses that follow from a lab's description."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from ipaddress import IPv4Address, IPv4Network

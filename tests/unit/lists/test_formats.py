@@ -6,7 +6,7 @@ import pytest
 
 from metalswarm.commands.importers.read import read_list
 from metalswarm.commands.importers.servers import take_servers
-from metalswarm.errors import SettingsError
+from metalswarm.errors import InputError, SettingsError
 
 TABLE = """\
 Hostname,IP Address,iDRAC IP,MAC Address,Serial Number,Rack
@@ -43,9 +43,7 @@ def reordered(text):
         TABLE.replace(",", " , "),
         TABLE.replace("\n", "\r\n"),
         "\ufeff" + TABLE,
-        TABLE.encode("utf-16"),
-        TABLE.encode("utf-16-le"),
-        TABLE.replace("Rack", "Rack,Besitzer").replace("r1\n", "r1,Müller\n").encode("cp1252"),
+        TABLE.replace("Rack", "Rack,Besitzer").replace("r1\n", "r1,Müller\n"),
         "sep=;\n" + TABLE.replace(",", ";"),
         "Servers of the new room,,,,,\nas of 2026-12-01,,,,,\n,,,,,\n" + TABLE,
         TABLE.replace("\n", "\n,,,,,\n"),
@@ -263,3 +261,9 @@ def test_dhcp_is_no_name_of_a_bmc(tmp_path):
     found = taken(tmp_path, TABLE.replace("10.9.1.12", "DHCP"))
     assert not found.servers[1].bmc
     assert "no address for their BMC: r1-02" in "".join(found.notes)
+
+
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "cp1252"])
+def test_a_list_in_another_encoding_names_the_cure(tmp_path, encoding):
+    with pytest.raises(InputError, match=r'(?s)is not text in UTF-8.*choose "CSV UTF-8"'):
+        taken(tmp_path, TABLE.replace("r1\n", "Müller\n").encode(encoding))

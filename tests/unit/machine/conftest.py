@@ -1,7 +1,5 @@
 """A site whose only machine is in memory."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -11,7 +9,9 @@ from metalswarm.context import Context
 from metalswarm.machine import boot, lifecycle, power, reports
 from metalswarm.machine.records import HostRecords
 from metalswarm.settings.secrets.credentials import Credentials
-from metalswarm.settings.spec import Deadlines, DockerSpec, Fleet, Limits, ReadyFloors
+from metalswarm.settings.sections.docker import DockerSpec
+from metalswarm.settings.sections.limits import Deadlines, Limits
+from metalswarm.settings.spec import Fleet, ReadyFloors
 from metalswarm.wait import Run
 from tests.unit.machine.machine import OWNER, Machine, Pools
 

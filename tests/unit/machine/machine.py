@@ -1,7 +1,5 @@
 """One machine in memory: a BMC that remembers, and what its system shows after each boot."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -14,8 +12,6 @@ from metalswarm.machine.plan import MissingMarker
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.settings.access import Access, BmcAddress, BmcProtocol
 from metalswarm.settings.spec import OnLeave, PowerRestore, PowerState
-
-__all__ = ["ACCESS", "BMC", "GUID", "OWNER", "Machine", "Pools", "marker", "spec"]
 
 OWNER = "shop/prod"
 ACCESS = Access("n1", "10.0.0.1", 22, "root", "default", False)

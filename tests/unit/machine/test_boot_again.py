@@ -1,12 +1,11 @@
 """What is done for an incarnation whose system was waited for in vain."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 import pytest
 
-from metalswarm.machine.plan import BootDisk, BootState, Install, Keep, MissingMarker, Refuse, decide_again
+from metalswarm.cluster.verdict import Keep, Refuse
+from metalswarm.machine.plan import BootDisk, BootState, Install, MissingMarker, decide_again
 
 SIGHT = BootState("n1", power_on=True, marker=MissingMarker.UNREACHABLE, owner="metalswarm/dev", generation=2)
 

@@ -1,7 +1,5 @@
 """The firmware's mode goes along with every boot that is asked for, and decides nothing else."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Listening to a console during a boot: what is shown, and the sessions that it takes."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 
 import pytest

@@ -1,7 +1,5 @@
 """Reached, or found dead once a run and switched off."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The end of an incarnation that a killed run left in the state, and a host that has another owner by now."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Generations over several updates: what the preview says is installed, and nothing else, is installed once."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import pytest

@@ -1,7 +1,5 @@
 """Installations by the boot service that an earlier run has begun."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Callable

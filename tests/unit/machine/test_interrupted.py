@@ -1,7 +1,5 @@
 """First boots whose run was interrupted: the next run cuts no server that was started for its installation."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Other metal under a host's name: what the old one, its BMC and what is remembered of it come to."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Resources that a killed run has created: which of them the present settings do not want."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

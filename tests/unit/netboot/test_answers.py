@@ -1,7 +1,5 @@
 """Answers of the boot service to machines."""
 
-from __future__ import annotations
-
 import shlex
 import subprocess
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Report of the drivers that a machine's disks and network cards need."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

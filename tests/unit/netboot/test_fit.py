@@ -1,7 +1,5 @@
 """Comparison of an image with a machine, before its disk is written."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

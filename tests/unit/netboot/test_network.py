@@ -1,7 +1,5 @@
 """The boot service with a real dnsmasq, in a network namespace of its own with one server."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

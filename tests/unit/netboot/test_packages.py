@@ -1,7 +1,5 @@
 """Drivers that an image has together with the packages that the boot host fetches for it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

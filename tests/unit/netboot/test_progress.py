@@ -1,7 +1,5 @@
 """What a run says of a server that was started from the network and has not reported."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

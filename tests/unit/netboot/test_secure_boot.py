@@ -1,7 +1,5 @@
 """An image is refused if Secure Boot would reject its loader. The machine's script and openssl are the real ones."""
 
-from __future__ import annotations
-
 import json
 import struct
 import subprocess

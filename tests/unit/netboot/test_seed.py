@@ -1,7 +1,5 @@
 """Documents for cloud-init."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The program for the boot host: it needs nothing but Python, and installs a machine only once."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import os

@@ -1,7 +1,5 @@
 """Start of the boot service on this workstation."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Certificates of a host with any number of days left, and a TLS server that presents one."""
 
-from __future__ import annotations
-
 import ssl
 import threading
 from collections.abc import Iterator

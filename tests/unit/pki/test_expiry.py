@@ -1,7 +1,5 @@
 """What `status`, its metrics, `doctor` and `context` say about certificates near and after their end."""
 
-from __future__ import annotations
-
 import subprocess
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """A later seed replaces every secret, and keeps IDs and old files."""
 
-from __future__ import annotations
-
 import base64
 from datetime import UTC, datetime
 from unittest.mock import Mock
@@ -16,7 +14,7 @@ from metalswarm.pki.certificates import foreign_namesake
 from metalswarm.pki.secrets import ClusterSecrets
 from metalswarm.settings.secrets.credentials import Credentials, secret_names
 from metalswarm.settings.secrets.seeds import rotation_number
-from metalswarm.settings.spec import Identity
+from metalswarm.settings.sections.swarm import Identity
 from metalswarm.swarm.supervision.maintain import revoke_restored_tokens
 from metalswarm.wait import Run
 from tests.unit.small_fleet import document, small_fleet

@@ -1,7 +1,5 @@
 """Client of Portainer's API, against the simulated server and agent of lab/portainer."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 import subprocess

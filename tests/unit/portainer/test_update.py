@@ -1,7 +1,5 @@
 """Host that has the data of Portainer's server."""
 
-from __future__ import annotations
-
 from metalswarm.portainer.update import data_host
 from metalswarm.swarm.tasks.placement import NodeCandidate, Task
 

@@ -1,7 +1,5 @@
 """Reasons against switching a server by hand."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.commands.power.plan import Group, System, describe_outages, owner_objection, quorum_objection

@@ -1,7 +1,5 @@
 """Locks that killed runs have left in the folder of the states."""
 
-from __future__ import annotations
-
 import json
 import os
 import socket

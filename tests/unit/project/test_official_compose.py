@@ -1,7 +1,5 @@
 """A machine without Docker Compose gets it. A local server stands in for Docker's releases."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import platform

@@ -1,7 +1,5 @@
 """The Pulumi CLI of a runner. The download itself is Pulumi's own, and is replaced here."""
 
-from __future__ import annotations
-
 import os
 import sys
 from pathlib import Path

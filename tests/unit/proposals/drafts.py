@@ -1,7 +1,5 @@
 """A stack in three racks, as a draft for edits."""
 
-from __future__ import annotations
-
 import copy
 from pathlib import Path
 from typing import Any
@@ -15,8 +13,6 @@ from metalswarm.settings.problems import Problems
 from metalswarm.settings.reading.parse import read_intent, with_includes
 from metalswarm.settings.spec import Fleet
 from tests.unit.small_fleet import OWNER, document
-
-__all__ = ["after", "draft_of", "settings"]
 
 RACKS = {"n1": "r1", "n2": "r2", "n3": "r3", "n4": "r1", "n5": "r2", "n6": "r1", "n7": "r3", "n8": "r2"}
 

@@ -1,7 +1,5 @@
 """Servers that join and leave a pool, and the settings that change."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

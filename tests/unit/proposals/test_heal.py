@@ -1,16 +1,15 @@
 """Edits for dead hosts and small pools."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from metalswarm.cluster.fleet_plan import FleetPlan, judge_clusters
+from metalswarm.cluster.verdict import Check
 from metalswarm.commands.proposals.draft import Draft
 from metalswarm.commands.proposals.heal import heal
-from metalswarm.commands.status.report import Check, FleetStatus, power_check, swarm_check
+from metalswarm.commands.status.report import FleetStatus, power_check, swarm_check
 from metalswarm.commands.status.stacks import ServiceStatus, StackStatus
 from metalswarm.errors import BmcError, BmcFault, InputError, PlanRefused
 from metalswarm.swarm.supervision.shortage import Shortage

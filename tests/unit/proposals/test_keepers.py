@@ -2,8 +2,8 @@
 
 from dataclasses import replace
 
+from metalswarm.cluster.verdict import Check
 from metalswarm.commands.proposals.heal import heal
-from metalswarm.commands.status.report import Check
 from tests.unit.proposals.drafts import draft_of, settings
 from tests.unit.proposals.test_heal import status
 

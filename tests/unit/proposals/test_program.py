@@ -1,7 +1,5 @@
 """The edits that `scale` and `heal` print for a program."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from metalswarm.commands.proposals.heal import heal

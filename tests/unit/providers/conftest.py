@@ -1,7 +1,5 @@
 """A provider process in a project of its own, with the metal's acts replaced where real machines would be needed."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from contextlib import nullcontext

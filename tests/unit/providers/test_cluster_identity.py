@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 from cryptography import x509
 
 from metalswarm.components.internal.inputs import cluster_inputs

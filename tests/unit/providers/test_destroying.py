@@ -1,7 +1,5 @@
 """What `pulumi destroy` does before it deletes the first resource."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 
 import pytest

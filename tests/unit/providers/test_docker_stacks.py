@@ -1,7 +1,5 @@
 """Docker stacks whose managers had no power at the last refresh."""
 
-from __future__ import annotations
-
 from metalswarm.errors import ClusterError
 from metalswarm.providers.docker_stacks import DockerStacksProvider
 from tests.unit.providers.wire import arriving

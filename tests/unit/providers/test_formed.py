@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest
@@ -8,7 +6,7 @@ from metalswarm.components.internal.inputs import cluster_inputs, swarm_rotation
 from metalswarm.errors import ClusterError, PlanRefused
 from metalswarm.providers.formed import ConsulFormedProvider, RingFormedProvider, SwarmFormedProvider
 from metalswarm.runtime.provider.process import process
-from metalswarm.settings.spec import Identity
+from metalswarm.settings.sections.swarm import Identity
 from tests.unit.providers.wire import arriving
 from tests.unit.small_fleet import document
 

@@ -1,7 +1,5 @@
 """What a preview has to load: a provider process that reaches nothing pays for no client."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

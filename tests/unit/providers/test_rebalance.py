@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 from pulumi.output import Unknown
 
 from metalswarm.providers.rebalance import RebalanceProvider

@@ -1,7 +1,5 @@
 """A separate SSH address in the inventory, in stored resources and in messages."""
 
-from __future__ import annotations
-
 import socket
 
 import asyncssh

@@ -1,7 +1,5 @@
 """Changes of a killed run: the next one repeats them, takes them back, and then forgets them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import nullcontext
 from typing import Any

@@ -1,7 +1,5 @@
 """When the place of a reinstalled host is taken, and when it is free again."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,10 +1,6 @@
 """What the engine does to a resource's properties on their way to a provider class and back."""
 
-from __future__ import annotations
-
 from typing import Any
-
-__all__ = ["arriving"]
 
 
 def arriving(props: dict[str, Any]) -> dict[str, Any]:

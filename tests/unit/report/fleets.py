@@ -1,7 +1,5 @@
 """Stacks of any size with a status and an update, as the page gets them."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -10,14 +8,14 @@ from typing import Any
 
 import yaml
 
+from metalswarm.cluster.verdict import Check
 from metalswarm.commands.report.facts import Page, page_of
-from metalswarm.commands.status.report import Check, FleetStatus, HostStatus
+from metalswarm.commands.status.findings import HostStatus
+from metalswarm.commands.status.report import FleetStatus
 from metalswarm.commands.status.stacks import ServiceStatus, StackStatus
 from metalswarm.logs.update_log import Operation
 from metalswarm.settings.load import load_fleet
 from metalswarm.settings.spec import Fleet, PowerState
-
-__all__ = ["NOW", "fleet_of_size", "page_of_size", "status_of", "update_of"]
 
 NOW = datetime(2026, 12, 24, 3, 17, tzinfo=UTC)
 _DIGEST = "6d3e2b5c0f0c0e1e1a6f3c0a5b5f8d1e2c3b4a59687766554433221100ffeedd"

@@ -1,7 +1,5 @@
 """The page in a real browser without a network."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from dataclasses import replace

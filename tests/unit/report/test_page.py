@@ -1,7 +1,5 @@
 """Facts on the page, and its colours."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from importlib.resources import files
@@ -10,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from metalswarm.advice import Problem
+from metalswarm.cluster.verdict import Check
 from metalswarm.commands.report.facts import Health, page_of
 from metalswarm.commands.report.page import render_page
-from metalswarm.commands.status.report import Check
 from metalswarm.volumes.inspecting.status import BackupStatus, VolumeStatus
 from tests.unit.report.fleets import NOW, fleet_of_size, page_of_size, status_of, update_of
 

@@ -1,7 +1,5 @@
 """The part of the API of GitHub, Gitea and Forgejo that deals with comments and labels, on a real port."""
 
-from __future__ import annotations
-
 import json
 import re
 import threading
@@ -13,8 +11,6 @@ from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 from metalswarm.commands.review.approval import LABEL
-
-__all__ = ["TOKEN", "Comment", "Github", "serve"]
 
 TOKEN = "token-of-the-run"
 _PAGE = 2

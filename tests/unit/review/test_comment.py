@@ -1,7 +1,5 @@
 """Engine events and the comment made of them, for what no branch of `tests/engine/test_plan_comment.py` has."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

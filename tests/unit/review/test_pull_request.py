@@ -1,7 +1,5 @@
 """The one comment of a stack, and the label that approves the loss of data, against the API on a real port."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

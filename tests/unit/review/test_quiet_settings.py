@@ -1,7 +1,5 @@
 """Lines of a preview about changed settings that change no resource."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Changed settings of each host, and the way of a report through the engine's log."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Typed actions of a preview, also after updates that did not finish, and their comparison with an update."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from typing import Any

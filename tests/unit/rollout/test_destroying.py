@@ -1,7 +1,5 @@
 """What `pulumi destroy` says before it deletes anything. tests/engine/test_leaving_hosts.py compares it with hosts."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

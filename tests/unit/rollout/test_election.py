@@ -4,7 +4,7 @@ from unittest.mock import MagicMock
 
 import pytest
 
-from metalswarm.cluster.rollout_state.slots import Neighbours, slot_of
+from metalswarm.cluster.rollout_state.plan import Neighbours, slot_of
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError
 from metalswarm.rollout import drain, handover, quorum

@@ -1,7 +1,5 @@
 """Every input of every resource: if its change changes the resource, the preview says so."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import fields, is_dataclass, replace
 from enum import Enum

@@ -1,7 +1,5 @@
 """The preview foresees an installation exactly if the update decides on one."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,16 +1,15 @@
-from __future__ import annotations
-
 import subprocess
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
+from metalswarm.cluster.hooks import fingerprint
 from metalswarm.context import Context
 from metalswarm.host.job import Job
 from metalswarm.rollout import hooks
 from metalswarm.rollout.hooks import end_hook
-from metalswarm.rollout.plan import choose_command, drained_hooks, fingerprint
+from metalswarm.rollout.plan import choose_command, drained_hooks
 from metalswarm.settings.access import Access
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import HookSpec, Moment

@@ -1,11 +1,10 @@
 """Hundreds of hosts poll for a slot, so one poll must not examine all of them."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from unittest.mock import patch
 
-from metalswarm.cluster.rollout_state.slots import Group, RolloutSlots, Slot
+from metalswarm.cluster.rollout_state.plan import Group, Slot
+from metalswarm.cluster.rollout_state.slots import RolloutSlots
 from metalswarm.cluster.rollout_state.trials import Edit, Layer
 
 

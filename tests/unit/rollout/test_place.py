@@ -1,14 +1,13 @@
 """Who of a pool is away, and how long somebody waits for them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from metalswarm.cluster.rollout_state.slots import Neighbours, WaveStopped, slot_of
+from metalswarm.cluster.rollout_state.plan import Neighbours, slot_of
+from metalswarm.cluster.rollout_state.slots import WaveStopped
 from metalswarm.context import Context
 from metalswarm.rollout.reinstall import await_host
 from metalswarm.rollout.slots import await_slot, away_hosts

@@ -1,7 +1,5 @@
 """Who may be changed without a swarm leader, and which host proves a change for which others."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from dataclasses import replace
 from unittest.mock import MagicMock
@@ -9,7 +7,8 @@ from unittest.mock import MagicMock
 import pytest
 
 from metalswarm.cluster.rollout_state.disrupt import Repair
-from metalswarm.cluster.rollout_state.slots import Neighbours, WaveStopped, slot_of
+from metalswarm.cluster.rollout_state.plan import Neighbours, slot_of
+from metalswarm.cluster.rollout_state.slots import WaveStopped
 from metalswarm.cluster.rollout_state.trials import Layer
 from metalswarm.context import Context
 from metalswarm.rollout import comeback, quorum, rolling

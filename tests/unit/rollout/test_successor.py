@@ -1,7 +1,5 @@
 """A voter that leaves and the one that takes over, in one update: the first waits, the second gets the turn."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext

@@ -1,7 +1,5 @@
 """The summary of a preview: one table of edits, and the proof that it names exactly the hosts that change."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

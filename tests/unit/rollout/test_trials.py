@@ -1,13 +1,12 @@
 """One host gets a change first, and the hosts of all pools wait for its health check."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from metalswarm.cluster.rollout_state.slots import Group, RolloutSlots, Slot, WaveStopped, plan_waves
+from metalswarm.cluster.rollout_state.plan import Group, Slot, plan_waves
+from metalswarm.cluster.rollout_state.slots import RolloutSlots, WaveStopped
 from metalswarm.cluster.rollout_state.trials import Edit, Layer
 from metalswarm.wait import Pending
 

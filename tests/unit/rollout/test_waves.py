@@ -1,23 +1,12 @@
 """Waves as values, and what must hold for every fleet."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from hypothesis import given
 from hypothesis import strategies as st
 
-from metalswarm.cluster.rollout_state.slots import (
-    Go,
-    Group,
-    Neighbours,
-    RolloutSlots,
-    Slot,
-    Stop,
-    decide_slot,
-    plan_waves,
-    slot_of,
-)
+from metalswarm.cluster.rollout_state.plan import Go, Group, Neighbours, Slot, Stop, decide_slot, plan_waves, slot_of
+from metalswarm.cluster.rollout_state.slots import RolloutSlots
 from metalswarm.cluster.verdict import Wait
 from metalswarm.wait import Pending
 from tests.unit.small_fleet import document, small_fleet

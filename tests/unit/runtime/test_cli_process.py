@@ -1,7 +1,5 @@
 """How a plugin finds the Pulumi command that has started it."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

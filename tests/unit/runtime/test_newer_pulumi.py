@@ -1,7 +1,5 @@
 """What Pulumi releases after the tested ones expect of a program and a provider."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor

@@ -1,14 +1,13 @@
 """What is registered after a resource has failed."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest
 from pulumi.runtime.proto import resource_pb2
 
+from metalswarm.cluster.rollout_state.plan import Group, Slot
 from metalswarm.cluster.rollout_state.registrations import Registrations, RegistrationsFile
-from metalswarm.cluster.rollout_state.slots import FailedHosts, Group, RolloutSlots, Slot, WaveStopped
+from metalswarm.cluster.rollout_state.slots import FailedHosts, RolloutSlots, WaveStopped
 from metalswarm.errors import ClusterError
 from metalswarm.runtime.program import registration
 from metalswarm.settings.secrets.saved_secrets import OURS

@@ -1,7 +1,5 @@
 """Commands in advice, if the run is about another stack than the selected one."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from pathlib import Path

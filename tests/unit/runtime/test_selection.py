@@ -1,7 +1,5 @@
 """Which resources the flags of the Pulumi CLI select."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.runtime.command.selection import Selection

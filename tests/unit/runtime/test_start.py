@@ -1,7 +1,5 @@
 """The provider exports the state beside its imports."""
 
-from __future__ import annotations
-
 import threading
 from functools import cache
 

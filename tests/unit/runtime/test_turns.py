@@ -1,7 +1,5 @@
 """Runs of a whole fleet on an engine with few places, where operations wait for those of other hosts."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections import defaultdict

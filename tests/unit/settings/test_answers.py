@@ -1,7 +1,5 @@
 """Checks of answer files and cloud-config."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

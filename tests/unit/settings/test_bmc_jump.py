@@ -1,7 +1,5 @@
 """`bmc.jump` in the inventory."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

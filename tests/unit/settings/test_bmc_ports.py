@@ -1,7 +1,5 @@
 """Which port a BMC is asked at, from its own word, its file's defaults and the protocol."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """`boot.method: media` is refused with settings that cannot work."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.errors import SettingsError

@@ -1,7 +1,5 @@
 """Specs on their way through the engine, which drops `None` and makes every number a float."""
 
-from __future__ import annotations
-
 from dataclasses import fields
 from typing import Any
 
@@ -14,7 +12,7 @@ from metalswarm.machine.spec import MachineSpec
 from metalswarm.settings.access import Access, BmcAddress, BmcProtocol, Jump
 from metalswarm.settings.codec import LOCAL, decode, defaults, encode
 from metalswarm.settings.sections.requirements import Amount, DiskKind, DiskSpec, Expectations, NicSpec
-from metalswarm.settings.spec import Identity, SwarmSpec
+from metalswarm.settings.sections.swarm import Identity, SwarmSpec
 from metalswarm.stackengine.spec import ManagerNodeSpec
 from metalswarm.swarm.spec import NodeSpec
 from tests.unit.providers.wire import arriving

@@ -1,7 +1,5 @@
 """Advice of refused settings: whoever makes exactly these edits has valid settings."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

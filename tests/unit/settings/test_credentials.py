@@ -15,7 +15,7 @@ import yaml
 from metalswarm.errors import SettingsError
 from metalswarm.settings.load import load_fleet
 from metalswarm.settings.secrets.credentials import SEED_BYTES, BmcLogin, Credentials, secret_names
-from metalswarm.settings.spec import DockerStackSpec
+from metalswarm.settings.sections.docker import DockerStackSpec
 
 SECRET = "correct-horse"
 PEM = f"-----BEGIN OPENSSH PRIVATE KEY-----\n{SECRET}\n-----END OPENSSH PRIVATE KEY-----"

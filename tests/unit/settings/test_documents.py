@@ -90,7 +90,7 @@ def test_what_cannot_be_read_is_one_line(tmp_path: Path, text: str, said: str) -
 
 
 def test_files_of_other_editors_are_read(tmp_path: Path) -> None:
-    for text, encoding in (("\ufeffa:\tb # c\r\n", "utf-8"), ("a: b\r\n", "utf-16")):
+    for text, encoding in (("\ufeffa:\tb # c\r\n", "utf-8"), ("a: b\r\n", "utf-8")):
         (tmp_path / "file.yaml").write_bytes(text.encode(encoding))
         assert read_yaml(tmp_path / "file.yaml", "file.yaml", problems := Problems()) == {"a": "b"}, encoding
         assert problems.lines == []

@@ -1,7 +1,5 @@
 """Edits that change one value in the text of a settings file, and nothing else."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.settings.access import bracketed, every_address, with_port

@@ -10,7 +10,7 @@ from metalswarm.cli.schema import app as schema_app
 from metalswarm.cli.validate import app as validate_app
 from metalswarm.errors import SettingsError
 from metalswarm.settings.load import load_fleet, load_stack_file, refuse_ignored_keys
-from metalswarm.settings.models.stack_model import ReadyModel, resolve_ready
+from metalswarm.settings.models.hardware_model import ReadyModel, resolve_ready
 from metalswarm.settings.secrets.credentials import secret_names, setup_commands
 from metalswarm.settings.spec import Fleet, PowerState, Purpose, ReadyFloors
 from metalswarm.settings.validate import KINDS, json_schema, schema_text

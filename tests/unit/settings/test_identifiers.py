@@ -1,7 +1,5 @@
 """Serial numbers and UUIDs: equal whatever their form, and no proof if a maker never filled them in."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

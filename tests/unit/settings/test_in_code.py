@@ -1,7 +1,5 @@
 """Settings that a program gives in Python mean the same as those of files."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.errors import SettingsError

@@ -1,7 +1,5 @@
 """Reading the settings of many hosts. The number of function calls shows the growth without a clock."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Wrong types everywhere in the settings: each is a line with a path, never a traceback."""
 
-from __future__ import annotations
-
 import copy
 import re
 from collections.abc import Iterator

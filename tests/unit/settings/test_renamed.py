@@ -1,7 +1,5 @@
 """The setting with which a renamed stack keeps its hosts."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Text of settings files: every value reads as it was, with our parser and with one of YAML 1.1."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

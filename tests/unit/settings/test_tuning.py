@@ -1,7 +1,5 @@
 """The script of a tuning profile, run by a real shell on files that stand for the kernel's."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from pathlib import Path

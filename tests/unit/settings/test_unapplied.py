@@ -1,7 +1,5 @@
 """Settings that do harm stop an update. Commands and a destroy read them, because they are needed during an outage."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.errors import SettingsError

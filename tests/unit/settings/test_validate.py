@@ -1,7 +1,5 @@
 """`metalswarm validate` over several files: what each one is, and which servers two stacks claim."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

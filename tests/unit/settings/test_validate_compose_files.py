@@ -1,7 +1,5 @@
 """`metalswarm validate` on stack files with Compose files."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A real sshd on loopback, with its own keys and nothing of the system's configuration."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

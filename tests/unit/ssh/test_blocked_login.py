@@ -1,7 +1,5 @@
 """Logins as providers deliver them: root only names another user, or its password has expired."""
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import replace
 

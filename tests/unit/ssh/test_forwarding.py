@@ -1,7 +1,5 @@
 """SSH servers that forbid forwarded connections, and those where only the port is closed."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from collections.abc import Callable, Iterator
 from pathlib import Path

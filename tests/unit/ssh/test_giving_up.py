@@ -1,7 +1,5 @@
 """A command that is given up on a host which is too slow to end it."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 from contextlib import asynccontextmanager

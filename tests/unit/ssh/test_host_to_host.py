@@ -1,7 +1,5 @@
 """Copies of volumes and images between two real SSH servers, with real rsync. Scripts replace systemd and Docker."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """The first contact agrees with the user's known_hosts, against a real sshd and OpenSSH's own files."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

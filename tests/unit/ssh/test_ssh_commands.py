@@ -1,7 +1,5 @@
 """Commands, scripts and files against a real sshd."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import threading

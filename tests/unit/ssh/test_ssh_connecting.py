@@ -1,7 +1,5 @@
 """Who is connected to: keys, refusals, restarts, reinstalls, jump hosts, against a real sshd."""
 
-from __future__ import annotations
-
 import socket
 import threading
 import time
@@ -14,7 +12,7 @@ from metalswarm.errors import Cancelled, HostError, HostFault
 from metalswarm.settings.access import Jump
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.ssh import connection as connection
-from metalswarm.ssh.connection import fingerprint
+from metalswarm.ssh.host_key import fingerprint
 from metalswarm.ssh.pool import SshPool
 from metalswarm.wait import Run
 from tests.unit.ssh.loopback_sshd import Sshd, make_key

@@ -1,9 +1,8 @@
-from __future__ import annotations
-
 import asyncssh
 import pytest
 
-from metalswarm.ssh.connection import Verdict, algorithms_for, describe, fingerprint, judge, mismatch, same_key
+from metalswarm.ssh.attempt import Verdict, describe, judge
+from metalswarm.ssh.host_key import algorithms_for, fingerprint, mismatch, same_key
 from metalswarm.ssh.process import command_line
 
 # The fingerprint is the one that ssh-keygen -lf prints for this key.

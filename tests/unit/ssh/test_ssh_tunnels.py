@@ -1,7 +1,5 @@
 """Tunnels with a real HTTP client on this end and a real server on the other."""
 
-from __future__ import annotations
-
 import functools
 import http.server
 import socket

@@ -1,7 +1,5 @@
 """Start-up files of the login shell that print, end the shell or wait for input."""
 
-from __future__ import annotations
-
 import os
 import socket
 from collections.abc import Callable, Iterator

@@ -4,7 +4,8 @@ import time
 
 import pytest
 
-from metalswarm.ssh.connection import connected_socket, describe
+from metalswarm.ssh.attempt import describe
+from metalswarm.ssh.connection import connected_socket
 
 
 def connect(port: int, seconds: float) -> socket.socket:

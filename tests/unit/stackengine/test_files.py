@@ -5,7 +5,8 @@ from pathlib import Path
 import pytest
 
 from metalswarm.errors import PlanRefused
-from metalswarm.settings.spec import Artifact, ManagerDriver
+from metalswarm.settings.sections.artifact import Artifact
+from metalswarm.settings.spec import ManagerDriver
 from metalswarm.stackengine.api import (
     Arguments,
     driver_for,

@@ -1,7 +1,5 @@
 """What `status` says about engines that accept the certificates of hosts."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Prometheus evaluates the sample alerts of the manual with the metrics of `metalswarm status`."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess
@@ -11,9 +9,10 @@ from pathlib import Path
 import pytest
 import yaml
 
+from metalswarm.advice import Problem
 from metalswarm.commands.status.prometheus import format_metrics
 from metalswarm.commands.status.report import FleetStatus
-from metalswarm.commands.status.stacks import Problem, ServiceStatus, StackStatus
+from metalswarm.commands.status.stacks import ServiceStatus, StackStatus
 from metalswarm.features.backups.status import ClusterBackups, compare_backups
 from metalswarm.volumes.decisions.snapshots import Catalog, Snapshot
 from metalswarm.volumes.inspecting.status import VolumeStatus

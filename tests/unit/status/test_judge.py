@@ -1,18 +1,10 @@
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest
 
-from metalswarm.commands.status.report import (
-    NOT_ASKED,
-    Check,
-    consul_check,
-    engine_check,
-    power_check,
-    ready_check,
-    swarm_check,
-)
+from metalswarm.cluster.verdict import Check
+from metalswarm.commands.status.findings import NOT_ASKED
+from metalswarm.commands.status.report import consul_check, engine_check, power_check, ready_check, swarm_check
 from metalswarm.consul.state import CatalogMember
 from metalswarm.docker.spec import EngineStatus
 from metalswarm.errors import BmcError, BmcFault, SettingsError

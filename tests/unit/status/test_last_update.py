@@ -1,7 +1,5 @@
 """Settings of the last update, out of a stack's state, beside edited ones."""
 
-from __future__ import annotations
-
 import base64
 import json
 import zlib

@@ -1,16 +1,16 @@
 """The one next step of `metalswarm status`, by the worst cause."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 
 import pytest
 
-from metalswarm.advice import naming_stack
-from metalswarm.commands.status.next_step import UP, Presence, lost_majority
-from metalswarm.commands.status.report import NOT_ASKED, Check, FleetStatus, HostStatus
-from metalswarm.commands.status.stacks import Problem, ServiceStatus, StackStatus
+from metalswarm.advice import UP, Problem, naming_stack
+from metalswarm.cluster.verdict import Check
+from metalswarm.commands.status.findings import NOT_ASKED, HostStatus
+from metalswarm.commands.status.next_step import Presence, lost_majority
+from metalswarm.commands.status.report import FleetStatus
+from metalswarm.commands.status.stacks import ServiceStatus, StackStatus
 
 GOOD = Check("ready", True)
 SILENT = Check("unreachable", False, "no route to host", "check the network")

@@ -1,7 +1,5 @@
 """Answers of the living system put together host by host; the asking itself needs a lab."""
 
-from __future__ import annotations
-
 import time
 from contextlib import nullcontext
 from dataclasses import dataclass, field, replace
@@ -10,21 +8,23 @@ from typing import Any
 
 import pytest
 
+from metalswarm.cluster.verdict import Check
 from metalswarm.commands.status import ask_host, observe, parallel
 from metalswarm.commands.status.ask_host import Answer, HostAnswers, show_installation, try_ask
+from metalswarm.commands.status.findings import LAYERS
 from metalswarm.commands.status.hardware import BmcVisit
 from metalswarm.commands.status.observe import _ClusterAnswers, _lost_voters, _observe_host, _strangers
-from metalswarm.commands.status.report import LAYERS, Check, FleetStatus
+from metalswarm.commands.status.report import FleetStatus
 from metalswarm.consul.state import CatalogMember
 from metalswarm.docker.spec import EngineStatus
 from metalswarm.errors import BmcError, BmcFault, Cancelled, ClusterError, HostError, HostFault, SettingsError
 from metalswarm.host.plan import Shortfall
 from metalswarm.host.spec import ReadyStatus
 from metalswarm.settings.access import Access
-from metalswarm.settings.spec import Fleet
+from metalswarm.settings.spec import HOST_LABEL, Fleet
 from metalswarm.stackengine.driver import RingNode
 from metalswarm.swarm.plan import Role
-from metalswarm.swarm.spec import HOST_LABEL, NAMESPACE
+from metalswarm.swarm.spec import NAMESPACE
 from metalswarm.swarm.state import Node, SwarmState, View
 from metalswarm.wait import Run
 from tests.unit.small_fleet import document, small_fleet

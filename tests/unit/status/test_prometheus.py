@@ -1,12 +1,12 @@
 """Metrics of `metalswarm status --prometheus`."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 
+from metalswarm.cluster.verdict import Check
+from metalswarm.commands.status.findings import NOT_ASKED, HostStatus
 from metalswarm.commands.status.prometheus import format_metrics
-from metalswarm.commands.status.report import NOT_ASKED, Check, FleetStatus, HostStatus
+from metalswarm.commands.status.report import FleetStatus
 from metalswarm.commands.status.stacks import ServiceStatus, StackStatus
 from tests.unit.docs.markdown import CHECKOUT
 

@@ -1,7 +1,5 @@
 """Crashes that keep coming are a fault. Planned restarts and a schedule are not."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -9,7 +7,8 @@ from typing import Any
 
 import pytest
 
-from metalswarm.commands.status.stacks import ServiceStatus, SwarmServices, compare_stacks
+from metalswarm.commands.status.stacks import ServiceStatus, compare_stacks
+from metalswarm.swarm.supervision.advice import SwarmServices
 from metalswarm.swarm.tasks.listing import sortable
 from metalswarm.swarm.tasks.placement import Task
 from metalswarm.swarm.tasks.service_state import Phase, examine_service

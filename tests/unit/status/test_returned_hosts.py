@@ -5,9 +5,10 @@ from dataclasses import replace
 import pytest
 
 from metalswarm.commands.status.overlay import cut_off
-from metalswarm.commands.status.stacks import SwarmServices, compare_stacks
+from metalswarm.commands.status.stacks import compare_stacks
 from metalswarm.swarm.health.checkup import Checkup
 from metalswarm.swarm.health.state import Health
+from metalswarm.swarm.supervision.advice import SwarmServices
 from metalswarm.swarm.tasks.placement import Task
 from tests.unit.status.test_stacks import NODES, service
 

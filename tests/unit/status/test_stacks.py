@@ -1,7 +1,5 @@
 """Docker stacks as managers list them, beside the settings and the last update."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from typing import Any
@@ -9,10 +7,10 @@ from typing import Any
 import pytest
 
 from metalswarm.commands.status.last_update import DeployedService
-from metalswarm.commands.status.stacks import StackStatus, SwarmServices, compare_stacks
+from metalswarm.commands.status.stacks import StackStatus, compare_stacks
 from metalswarm.deployment.drift import digest_services
 from metalswarm.settings.spec import HostSpec
-from metalswarm.swarm.supervision.advice import settings_of
+from metalswarm.swarm.supervision.advice import SwarmServices, settings_of
 from metalswarm.swarm.tasks.listing import task_of
 from metalswarm.swarm.tasks.placement import NodeCandidate
 from tests.unit.small_fleet import document, small_fleet

@@ -1,7 +1,5 @@
 """Progress of each host in an update, and its longest path."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Docker stacks in `metalswarm status` after an update that has not deployed them."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.commands.status.last_update import unfinished_stacks

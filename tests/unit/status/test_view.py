@@ -1,9 +1,9 @@
-from __future__ import annotations
-
 from dataclasses import replace
 
-from metalswarm.commands.status.report import NOT_ASKED, Check, FleetStatus, HostStatus
-from metalswarm.commands.status.stacks import Problem
+from metalswarm.advice import Problem
+from metalswarm.cluster.verdict import Check
+from metalswarm.commands.status.findings import NOT_ASKED, HostStatus
+from metalswarm.commands.status.report import FleetStatus
 
 GOOD, NONE = Check("ready", True), Check("-")
 HOST = HostStatus("n1", "10.0.0.1", "swarm", "blue", Check("on", True), GOOD, GOOD, GOOD, GOOD, NONE)

@@ -1,7 +1,5 @@
 """Volumes in `metalswarm status`."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

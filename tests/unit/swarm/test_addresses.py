@@ -1,7 +1,5 @@
 """Comparison of what a node and its swarm keep since they were created with the host and the settings of today."""
 
-from __future__ import annotations
-
 import json
 from types import SimpleNamespace
 from typing import Any
@@ -9,7 +7,7 @@ from typing import Any
 import pytest
 
 from metalswarm.settings.access import Access
-from metalswarm.settings.spec import SwarmSpec
+from metalswarm.settings.sections.swarm import SwarmSpec
 from metalswarm.ssh.process import Completed
 from metalswarm.swarm.addresses import NodeAddresses, advertise_address, find_move, observe_move
 from metalswarm.swarm.plan import Role

@@ -1,7 +1,5 @@
 """Next steps for services that do not run."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """What a rotation of the swarm's own root still waits for."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from metalswarm.swarm.supervision.maintain import authority_left

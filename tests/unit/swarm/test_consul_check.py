@@ -1,7 +1,5 @@
 """An update ends when Consul too has seen the host's swarm port, so that `metalswarm status` agrees at once."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 
@@ -10,7 +8,7 @@ import pytest
 from metalswarm.consul.plan import Voters
 from metalswarm.rollout import health as rollout
 from metalswarm.rollout.health import NodeHealth
-from metalswarm.settings.spec import SwarmSpec
+from metalswarm.settings.sections.swarm import SwarmSpec
 from metalswarm.swarm.membership import join
 from metalswarm.swarm.plan import LocalState, Role
 from metalswarm.swarm.spec import NodeResult, NodeSpec

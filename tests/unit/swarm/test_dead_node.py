@@ -6,7 +6,7 @@ import pytest
 
 from metalswarm.docker.api import EngineUnready
 from metalswarm.errors import ClusterError
-from metalswarm.settings.spec import Deadlines
+from metalswarm.settings.sections.limits import Deadlines
 from metalswarm.swarm.membership.nodes import await_down, prune
 from metalswarm.wait import Run
 

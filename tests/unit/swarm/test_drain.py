@@ -1,7 +1,5 @@
 """What keeps a drained node from leaving, from tasks as the managers list them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace

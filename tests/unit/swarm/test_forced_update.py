@@ -1,7 +1,5 @@
 """Redistribution of services over a node that has joined."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from types import SimpleNamespace
 from typing import Any
@@ -10,7 +8,7 @@ import pytest
 
 from metalswarm.docker.api import EngineRefused
 from metalswarm.errors import ClusterError
-from metalswarm.settings.spec import Deadlines
+from metalswarm.settings.sections.limits import Deadlines
 from metalswarm.swarm.supervision import maintain
 from metalswarm.wait import Run
 

@@ -1,7 +1,5 @@
 """The rules and sockets of a node, as Docker 26.1 and 29.8 leave them, compared with a service."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 

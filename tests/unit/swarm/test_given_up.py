@@ -1,7 +1,5 @@
 """The only voter of a cluster that stays, given up with what it holds."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

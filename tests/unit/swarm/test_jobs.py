@@ -1,7 +1,5 @@
 """Jobs are awaited, and judged by their latest run."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

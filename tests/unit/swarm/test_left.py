@@ -1,7 +1,5 @@
 """A host is taken out of its swarm once a run, by whichever of its links goes first."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -11,7 +9,7 @@ import pytest
 
 from metalswarm.context import Context
 from metalswarm.settings.secrets.credentials import Credentials
-from metalswarm.settings.spec import SwarmSpec
+from metalswarm.settings.sections.swarm import SwarmSpec
 from metalswarm.swarm.membership import leave as left
 from metalswarm.swarm.plan import Role
 from metalswarm.swarm.spec import NodeSpec

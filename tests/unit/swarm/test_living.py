@@ -1,7 +1,5 @@
 """What is said of managers that do not answer; the SSH is real."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Where a service may run, by swarm's own rules, and which node is its last."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Connections of a host to its own ports, with a real packet filter that forwards them into another namespace."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.swarm.network.forwarding import Answer, connect_to_ports

@@ -1,7 +1,5 @@
 """The nodes that need an image before a drain."""
 
-from __future__ import annotations
-
 from metalswarm.swarm.image_supply.prefetch import likely_nodes
 from metalswarm.swarm.tasks.placement import Task
 from tests.unit.swarm.test_advice import node, service

@@ -1,7 +1,5 @@
 """Which services are worth a restart of their replicas after a node has joined."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,14 +1,13 @@
 """Replicas that keep a service available while its node is drained."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
-from metalswarm.cluster.rollout_state.slots import Group, RolloutSlots, Slot
+from metalswarm.cluster.rollout_state.plan import Group, Slot
+from metalswarm.cluster.rollout_state.slots import RolloutSlots
 from metalswarm.swarm.membership.drain import WorkLeft, drain_replaced
 from metalswarm.wait import Run
 

@@ -1,7 +1,5 @@
 """Services that must run again after a node's change."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Progress of services, from the managers' answers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import contextmanager, nullcontext
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Pools that are too small for the reservations of a service."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Logins of registries, which hosts keep with the services."""
 
-from __future__ import annotations
-
 import base64
 
 import pytest

@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import threading
 from datetime import UTC, datetime, timedelta
 
@@ -12,7 +10,7 @@ from cryptography.x509.oid import NameOID
 from metalswarm.errors import Cancelled, ClusterError, PlanRefused
 from metalswarm.locks import cluster_lock
 from metalswarm.settings.access import Access
-from metalswarm.settings.spec import SwarmSpec
+from metalswarm.settings.sections.swarm import SwarmSpec
 from metalswarm.swarm.membership.engine import control_listen, join_addresses
 from metalswarm.swarm.plan import LocalState, Role
 from metalswarm.swarm.spec import NodeSpec, merged_labels

@@ -1,7 +1,5 @@
 """What a host knows about the error of a task."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """When a network's inspection proves that a task is missing from Swarm's DNS."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.swarm.health.state import lacks_endpoint

@@ -1,7 +1,5 @@
 """Types of the settings for programs."""
 
-from __future__ import annotations
-
 from tools.arguments import FILE, arguments
 
 

@@ -1,7 +1,5 @@
 """Build of a Go module without dependencies by the real compiler."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Choice of the Go for a build."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import platform

@@ -1,7 +1,5 @@
 """Jobs as real commands: short shells that write files."""
 
-from __future__ import annotations
-
 import os
 import signal
 import threading

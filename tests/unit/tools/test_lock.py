@@ -1,7 +1,5 @@
 """Agreement between requirements.lock, pyproject.toml and the versions of the tools."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from pathlib import Path

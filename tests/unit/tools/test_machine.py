@@ -1,7 +1,5 @@
 """What `make demo` says on a machine where it cannot run."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Settings of pip that reach uv, and the advice after a failure."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

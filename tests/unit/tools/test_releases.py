@@ -1,7 +1,5 @@
 """Downloads of official releases, and the decision to build a program instead."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import os

@@ -1,7 +1,5 @@
 """A census from a line of text."""
 
-from __future__ import annotations
-
 from metalswarm.volumes.stock.census_spec import Census, Copy, Marker, Stock
 
 

@@ -1,7 +1,5 @@
 """What previews and `validate` say about data that a service may not find."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.compose.deployment import Deployment

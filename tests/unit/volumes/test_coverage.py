@@ -1,7 +1,5 @@
 """Each writable mount is backed up, excluded, or named."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.compose.services.volumes import DISPOSABLE, PINNED, Consumer, Mount

@@ -1,7 +1,5 @@
 """Where the current copy of a volume is, and the choices if that is not known."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.settings.sections.limits import Limits

@@ -1,7 +1,5 @@
 """The backup that a time selects, and the data that undoes a restore."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Which data keeps a host from being installed."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

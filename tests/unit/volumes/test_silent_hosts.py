@@ -1,7 +1,5 @@
 """Hosts that do not answer a census."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 from metalswarm.errors import HostError, HostFault

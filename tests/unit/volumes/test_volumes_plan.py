@@ -1,7 +1,5 @@
 """Which volumes are bound, and which host gets them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

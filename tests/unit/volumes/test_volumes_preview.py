@@ -1,7 +1,5 @@
 """Lines of a preview about volumes."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.compose.previews.changes import StacksUpdate

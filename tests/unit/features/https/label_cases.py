@@ -1,7 +1,5 @@
 """Sets of Traefik labels, for `validate` and for the real Traefik. Each map has the labels of one stack's service."""
 
-from __future__ import annotations
-
 Labels = dict[str, str]
 
 

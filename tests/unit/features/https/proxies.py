@@ -1,7 +1,5 @@
 """Two managers on loopback addresses, with the real lego, Traefik and Consul. Only Docker's API is imitated."""
 
-from __future__ import annotations
-
 import ctypes
 import json
 import os

@@ -1,7 +1,5 @@
 """Certificates on two proxies, with the real lego, Pebble, Traefik and Consul in a network namespace."""
 
-from __future__ import annotations
-
 import base64
 import os
 import re

@@ -1,7 +1,5 @@
 """The real Traefik before two replicas, of which one has lost its power and is still listed by Swarm."""
 
-from __future__ import annotations
-
 import os
 import socket
 import threading

@@ -1,7 +1,5 @@
 """Certificates by DNS on two proxies, with the real lego 4 and 5, Knot, Pebble, Traefik and Consul."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

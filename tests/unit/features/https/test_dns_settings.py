@@ -1,7 +1,5 @@
 """The keys `https.dns` and `https.lego`, and wildcards, as `validate` and the preview read them."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict
 from types import SimpleNamespace

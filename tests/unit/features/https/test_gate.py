@@ -1,7 +1,5 @@
 """What the gate does with a trial that has ended, and how it undoes a change."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from functools import cache
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """The real Traefik agrees with the verdicts of `validate`."""
 
-from __future__ import annotations
-
 import os
 import secrets
 from contextlib import ExitStack

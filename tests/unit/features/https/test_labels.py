@@ -1,7 +1,5 @@
 """What `validate` and the preview say about Traefik labels and the proxy's settings."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

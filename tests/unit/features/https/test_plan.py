@@ -1,7 +1,5 @@
 """The times of orders, and the faults of certificates."""
 
-from __future__ import annotations
-
 import ast
 import json
 from dataclasses import asdict

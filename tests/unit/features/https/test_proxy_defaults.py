@@ -1,7 +1,5 @@
 """The real Traefik with the proxy's default options."""
 
-from __future__ import annotations
-
 import os
 import time
 from contextlib import ExitStack

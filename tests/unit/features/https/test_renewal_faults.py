@@ -1,7 +1,5 @@
 """A renewal that fails before its order reaches the file that `notify` reads."""
 
-from __future__ import annotations
-
 import json
 import time
 from dataclasses import asdict

@@ -1,7 +1,5 @@
 """The judgement of answers and configurations as Traefik 3.7 gives them."""
 
-from __future__ import annotations
-
 from io import BytesIO
 from unittest.mock import MagicMock
 

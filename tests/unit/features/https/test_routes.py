@@ -1,7 +1,5 @@
 """The questions to a proxy, with the real Traefik before applications on loopback addresses."""
 
-from __future__ import annotations
-
 import os
 import socketserver
 from contextlib import ExitStack, suppress

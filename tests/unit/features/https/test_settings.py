@@ -1,7 +1,5 @@
 """The key `https` and the labels of services, as `validate` and the preview read them."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.compose.normal_form import normalise_here

@@ -1,7 +1,5 @@
 """What managers write to Consul, and when their timer orders. `test_certificates.py` has the real servers."""
 
-from __future__ import annotations
-
 import json
 import time
 from dataclasses import asdict

@@ -1,7 +1,5 @@
 """The service that tries a new version, and the advice for a container that the proxy cannot reach."""
 
-from __future__ import annotations
-
 import pytest
 
 from metalswarm.compose.generated.proxy import proxy_service

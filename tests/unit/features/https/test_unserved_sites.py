@@ -1,7 +1,5 @@
 """Sites that get no requests although Traefik rejects none of their routers. These tests need no Docker."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Which interpreter the launcher becomes, and what it passes on."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 from google.protobuf.empty_pb2 import Empty
 from pulumi.runtime.proto import provider_pb2
 
