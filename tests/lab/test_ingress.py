@@ -47,7 +47,7 @@ def update_by_hand(stack: LabStack, options: str) -> None:
     wait_for("Swarm has replaced the tasks", has_finished, seconds=240, interval=1)
 
 
-@pytest.mark.smoke
+@pytest.mark.job("quick start")
 def test_the_quick_start_keeps_its_ports(pulumi_bin: Path, tmp_path: Path) -> None:
     with small_lab(hosts=1, own_kernel=True) as lab:
         stack = first_stack(lab, tmp_path / "project", pulumi_bin)

@@ -33,7 +33,7 @@ _RANDOM_FAULTS = "lab/random_faults (long)"
 _STORY = "lab/main_path"
 """Job in which one cluster goes from its first update to the repair of a dead host."""
 _EMULATED = ("boot_host", "boot_parts", "console", "first_rack", "media", "netboot", "over_ssh", "production")
-_OWN_KERNEL = ("application_ingress", "newest_engine", "own_kernel", "power_cut")
+_OWN_KERNEL = ("application_ingress", "ingress", "newest_engine", "own_kernel", "power_cut")
 
 
 def is_too_long(job: str, seconds: float) -> bool:
