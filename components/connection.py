@@ -1,17 +1,15 @@
 """Connection of Pulumi's plugin `command` to a host, for resources of your own."""
 
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import pulumi
+lazy from pulumi_command.remote import ConnectionArgs
 
 from metalswarm.components.internal.secrecy import kept_secret, stack_file_secrecy
 from metalswarm.providers.host_ready import HostReady
 from metalswarm.settings.access import Access
 from metalswarm.settings.secrets.credentials import Credentials
-
-if TYPE_CHECKING:
-    from pulumi_command.remote import ConnectionArgs
 
 __all__ = ["connection"]
 

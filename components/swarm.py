@@ -2,20 +2,17 @@
 
 from collections.abc import Mapping, Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Unpack
+from typing import Any, Unpack
 
 import pulumi
+lazy from pulumi_docker import Provider
 
 from metalswarm.components.internal.collection import Component
 from metalswarm.components.internal.docker_provider import docker_provider
 from metalswarm.components.internal.fleet import BuiltFleet
 from metalswarm.settings.reading.in_code import swarm_document
 from metalswarm.settings.reading.in_components import Kind
-
-if TYPE_CHECKING:
-    from pulumi_docker import Provider
-
-    from metalswarm.components.arguments import ClusterArgs, HostArgs, PoolArgs
+lazy from metalswarm.components.arguments import ClusterArgs, HostArgs, PoolArgs
 
 __all__ = ["Swarm", "SwarmComponent"]
 

@@ -18,8 +18,6 @@ FILE = ROOT / "components" / "arguments.py"
 _HEAD = '''\
 """Types of the settings, for programs that give them in Python. `python -m tools arguments` writes this file."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, Literal, Required, TypedDict
 

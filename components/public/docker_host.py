@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv6Address, ip_address
-from typing import TYPE_CHECKING, Unpack
+from typing import Unpack
 
 import pulumi
 
@@ -14,9 +14,7 @@ from metalswarm.docker.spec import TLS_PORT
 from metalswarm.settings.access import with_port
 from metalswarm.settings.reading.in_components import Kind
 from metalswarm.settings.spec import EngineRule
-
-if TYPE_CHECKING:
-    from metalswarm.components.arguments import DockerHostArgs
+lazy from metalswarm.components.arguments import DockerHostArgs
 
 
 class DockerHost(Component):

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Unpack
+from typing import Unpack
 
 import pulumi
 
@@ -18,9 +18,7 @@ from metalswarm.settings.reading.in_components import Declared, Kind
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.secrets.secrecy import Secrecy
 from metalswarm.stackengine.spec import WEB_PAGE, WEB_PORT
-
-if TYPE_CHECKING:
-    from metalswarm.components.arguments import StackEngineArgs
+lazy from metalswarm.components.arguments import StackEngineArgs
 
 
 class StackEngine(Component):

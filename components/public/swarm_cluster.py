@@ -1,7 +1,7 @@
 """SwarmCluster: a Docker Swarm of hosts that the program has declared."""
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Unpack
+from typing import Unpack
 
 import pulumi
 
@@ -11,9 +11,7 @@ from metalswarm.components.public.consul_cluster import ConsulCluster
 from metalswarm.components.public.docker_host import DockerHost, host_names
 from metalswarm.components.swarm import SwarmComponent
 from metalswarm.settings.reading.in_components import Kind
-
-if TYPE_CHECKING:
-    from metalswarm.components.arguments import SwarmClusterArgs
+lazy from metalswarm.components.arguments import SwarmClusterArgs
 
 
 class SwarmCluster(SwarmComponent):

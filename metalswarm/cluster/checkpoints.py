@@ -1,15 +1,16 @@
 """The next update must learn what a killed one has changed, from the state or from the journal. No I/O."""
 
 from collections.abc import Mapping
+from pathlib import PurePath
 
 from metalswarm.errors import PlanRefused
-from metalswarm.settings.data_folder import USUAL_FOLDER
 from metalswarm.settings.spec import Fleet
 
 
 def relies_on_own_disk(fleet: Fleet, env: Mapping[str, str]) -> bool:
     """Return True if only the journal in this checkout knows the changes of an update until that update ends."""
-    return env.get("PULUMI_SKIP_CHECKPOINTS", "").lower() in ("1", "true") and fleet.folder == USUAL_FOLDER
+    may_be_share = PurePath(fleet.folder).is_absolute()
+    return env.get("PULUMI_SKIP_CHECKPOINTS", "").lower() in ("1", "true") and not may_be_share
 
 
 def refuse_shared_state(backend: str) -> None:
@@ -18,6 +19,7 @@ def refuse_shared_state(backend: str) -> None:
         raise PlanRefused(
             f"the state in {backend} would be saved only at the end of an update. If that update is killed, no other "
             "machine could find its changes; nothing was touched",
-            next_step="change the line of PULUMI_SKIP_CHECKPOINTS in .envrc to `export PULUMI_SKIP_CHECKPOINTS=false`, "
-            "and type `. ./.envrc`. For 100 hosts or more, set `folder` in the stack file to a network share instead",
+            next_step="in .envrc, change `true` to `false` in the line of PULUMI_SKIP_CHECKPOINTS, and type `export "
+            "PULUMI_SKIP_CHECKPOINTS=false`. For 100 hosts or more, set `folder` in the stack file to the absolute "
+            "path of a network share instead",
         )

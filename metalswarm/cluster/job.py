@@ -10,13 +10,13 @@ from __future__ import annotations
 from metalswarm.cluster.timer_records import Entry
 
 JOB_LABEL = "metalswarm.job"
-"""Label of a job's containers. A new value starts another run."""
+"""Label of a job's containers."""
 
 
 def run_of(template: Entry) -> str:
     """Return what the tasks of one run have in common; empty unless this is the template of a job of ours."""
-    number = ((template.get("ContainerSpec") or {}).get("Labels") or {}).get(JOB_LABEL)
-    return f"{number}.{template.get('ForceUpdate', 0)}" if number else ""
+    is_ours = JOB_LABEL in ((template.get("ContainerSpec") or {}).get("Labels") or {})
+    return str(template.get("ForceUpdate", 0)) if is_ours else ""
 
 
 def mode_of(spec: Entry) -> str:

@@ -95,7 +95,7 @@ def advice(fleet: Fleet, env: Mapping[str, str], parallel: int | None = None, en
     if len(fleet.hosts) >= _MANY_HOSTS and "PULUMI_SKIP_CHECKPOINTS" not in env:
         lines.append(
             "PULUMI_SKIP_CHECKPOINTS is not set, so a file or object backend writes the state of all hosts after each "
-            f"step. Type {setting('PULUMI_SKIP_CHECKPOINTS', 'true')}."
+            f"step. Type {setting('PULUMI_SKIP_CHECKPOINTS', 'true')}. A state in a bucket then needs `folder`."
         )
     return lines
 

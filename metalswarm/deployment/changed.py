@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from metalswarm.actions import Action, Verb
+from metalswarm.cluster.job import is_job
 from metalswarm.compose.deployment import Deployment
 from metalswarm.compose.services.image_volumes import FROM_IMAGE
 from metalswarm.compose.services.volumes import (
@@ -99,12 +100,13 @@ def service_actions(
     """
     names = [stack.name for stack in stacks]
     was, now = (digest_services([*map(_without_platforms, services)], names, seed) for services in (before, after))
+    jobs = {name_of(entry) for entry in after if is_job(entry)}
     # A service that is taken over is new to this Pulumi stack.
     ours = {name_of(entry) for entry in before if OWNER_LABEL in (entry["Spec"].get("Labels") or {})}
     for name, digest in now.items():
         if name not in was or not (name in ours or name in deployed):
             yield Action(Verb.CREATE_SERVICE, cluster, name)
-        elif digest != was[name]:
+        elif digest != was[name] or name in jobs:
             yield Action(Verb.UPDATE_SERVICE, cluster, name)
 
 

@@ -8,7 +8,6 @@ from metalswarm.compose.deployment import Deployment
 from metalswarm.context import Context
 from metalswarm.deployment.command import deploy_on
 from metalswarm.deployment.images import IMAGE_LABEL, has_hand_image, image_of, needed_registries
-from metalswarm.deployment.jobs import idle_successor
 from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of
 from metalswarm.deployment.plan import (
     newest_managers,
@@ -19,6 +18,7 @@ from metalswarm.errors import HostError
 from metalswarm.host.connection import connect
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.managers import Managers
+from metalswarm.swarm.tasks.jobs import successor_of
 from metalswarm.wait import Pending, wait_until
 
 _CONNECT_SECONDS = 8.0
@@ -130,12 +130,23 @@ def roll_back(ctx: Context, managers: Managers, service: str) -> None:
     await_rollbacks(ctx, managers, [service])
 
 
-def leave_job_mode(managers: Managers, entry: Entry) -> None:
-    """Replace a job in Swarm's job mode before its next run, because Docker cannot change the mode of a service."""
-    if "JobStatus" in entry:
+def renew_job(ctx: Context, managers: Managers, job: Entry) -> None:
+    """Replace a job with one that has no tasks, so that its next deployment runs it, and only once."""
+
+    def probe() -> bool:
         with managers() as api:
-            api.service_remove(id_of(entry))
-            api.service_create(idle_successor(entry["Spec"]), None)
+            api.service_remove(id_of(job))
+            if api.service(name_of(job)) is None:
+                api.service_create(successor_of(job["Spec"]), None)
+        return True
+
+    wait_until(
+        f"a manager accepts the next run of job {name_of(job)}",
+        probe,
+        deadline=ctx.run.deadline(ctx.fleet.deadlines.swarm),
+        next_step="run `pulumi up` again, which continues",
+        passing=PASSING_ERRORS,
+    )
 
 
 def forget_hand_image(ctx: Context, managers: Managers, entry: Entry, wanted: str) -> None:

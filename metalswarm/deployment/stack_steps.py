@@ -16,8 +16,8 @@ from metalswarm.deployment.gate import Unproved
 from metalswarm.deployment.image_volumes import ask_images
 from metalswarm.deployment.images import resolve_rule
 from metalswarm.deployment.ingress import open_ports
-from metalswarm.deployment.jobs import with_new_runs
-from metalswarm.deployment.manager import deploy_stack, forget_hand_image, leave_job_mode
+from metalswarm.deployment.jobs import with_jobs_as_services
+from metalswarm.deployment.manager import deploy_stack, forget_hand_image, renew_job
 from metalswarm.deployment.minimum import ReleaseGuard
 from metalswarm.deployment.objects import Entry, name_of
 from metalswarm.deployment.paused import await_recovery, find_paused, has_version, version_of
@@ -276,14 +276,12 @@ class _StackSteps:
     def _deploy_services(self, services: Collection[str], bound: Bound) -> None:
         steps, release, ctx, cluster = self._steps, self._release, self._ctx, self._cluster
         self._tell(f"deploying {', '.join(sorted(services))}")
-        existing = entries_of(self._managers, services)
-        for entry in existing:
-            leave_job_mode(self._managers, entry)
+        for entry in entries_of(self._managers, services):
+            if is_job(entry):
+                renew_job(ctx, self._managers, entry)
             forget_hand_image(ctx, self._managers, entry, str(release.services[name_of(entry)]["image"]))
         stack = with_bindings(release.part(services), bound)
-        release.refusal = deploy_stack(
-            ctx, cluster, self._managers, with_new_runs(stack, existing), self._resolve_rule()
-        )
+        release.refusal = deploy_stack(ctx, cluster, self._managers, with_jobs_as_services(stack), self._resolve_rule())
         after, seed = entries_of(self._managers, services), ctx.credentials.seed()
         for action in service_actions(cluster, [stack], steps.before, after, seed, steps.digests):
             ctx.run.record(action)

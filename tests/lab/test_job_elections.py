@@ -26,6 +26,14 @@ services:
     image: busybox:1.37
     command: echo warmed
     deploy: {mode: global-job}
+  retried:
+    image: busybox:1.37
+    command: sh -c 'echo ${V} >>/log/runs; [ $$(grep -c ${V} /log/runs) -ge 2 ]'
+    volumes: [/run/retried:/log]
+    deploy:
+      mode: replicated-job
+      restart_policy: {condition: on-failure, delay: 1s}
+      placement: {constraints: [node.hostname == n2]}
 """
 
 
@@ -37,6 +45,7 @@ def stack(pulumi_bin) -> Iterator[LabStack]:
         stack.fleet["clusters"]["blue"] |= {"managers": [*HOSTS], "manager": {"driver": "none"}}
         stack.fleet["pools"] = {"all": {"cluster": "blue", "generation": 1, "on_destroy": "off", "hosts": [*HOSTS]}}
         stack.up().expect()
+        stack.ssh("n2", "mkdir /run/retried")
         yield stack
 
 
@@ -88,17 +97,17 @@ def duplicates_tasks(stack: LabStack) -> bool:
     return count > 1
 
 
-def new_tasks(stack: LabStack, service: str, earlier: dict[str, dict]) -> Counter[str]:
-    return Counter(task["Status"]["State"] for id_, task in tasks(stack, service).items() if id_ not in earlier)
+def states(stack: LabStack, service: str) -> Counter[str]:
+    return Counter(task["Status"]["State"] for task in tasks(stack, service).values())
 
 
 def test_jobs_in_swarms_own_modes_are_taken_over(stack: LabStack) -> None:
     stack.ssh("n1", f"V=0 EXIT=0 docker stack deploy --resolve-image never -c - shop <<'END'{SHOP}END")
-    wait_for("the migration", lambda: new_tasks(stack, "shop_migrate", {}) == {"complete": 1}, seconds=120)
+    wait_for("the migration", lambda: states(stack, "shop_migrate") == {"complete": 1}, seconds=120)
     choose(stack, 1)
     stack.up().expect()
-    assert new_tasks(stack, "shop_migrate", {}) == {"complete": 1}
-    assert new_tasks(stack, "shop_warm", {}) == {"complete": 3}
+    assert states(stack, "shop_migrate") == {"complete": 1}
+    assert states(stack, "shop_warm") == {"complete": 3}
     assert "migrated to 1" in stack.metalswarm("logs", "--stack", "dev", "migrate").stdout
 
 
@@ -109,27 +118,29 @@ def test_a_release_runs_each_job_once(stack: LabStack) -> None:
             break
     else:
         pytest.fail("Swarm no longer duplicates tasks, so this test shows nothing")
-    migrations, warmings = tasks(stack, "shop_migrate"), tasks(stack, "shop_warm")
-    assert (len(migrations), len(warmings)) == (1, 3), "an election has repeated a job"
-
     choose(stack, 2)
     stack.up().expect()
-    assert new_tasks(stack, "shop_migrate", migrations) == {"complete": 1}
-    assert new_tasks(stack, "shop_warm", warmings) == {"complete": 3}
     assert duplicates_tasks(stack)
+    # Hosts report their old tasks again to each new leader, which changes their order for the next one.
+    for _ in range(4):
+        elect(stack)
+    assert states(stack, "shop_migrate") == {"complete": 1}
+    assert states(stack, "shop_warm") == {"complete": 3}
+    assert stack.ssh("n2", "grep -v 0 /run/retried/runs").split() == ["1", "1", "2", "2"]
     assert stack.metalswarm("run", "--stack", "dev", "migrate", "echo", "once").stdout == "once\n"
     status = stack.metalswarm("status", "--stack", "dev")
     assert status.returncode == 0, status.stdout
 
 
 def test_a_failed_job_runs_again_only_on_request(stack: LabStack) -> None:
-    earlier = tasks(stack, "shop_migrate")
     choose(stack, 3, status=3)
     assert "non-zero exit (3)" in stack.up().expect(ok=False).output
+    (failed,) = tasks(stack, "shop_migrate")
     elect(stack)
     assert "the job has failed" in stack.metalswarm("status", "--stack", "dev").stdout
-    assert new_tasks(stack, "shop_migrate", earlier) == {"failed": 1}
+    assert [*tasks(stack, "shop_migrate")] == [failed]
 
     stack.project.environment["METALSWARM_RETRY"] = "shop"
     stack.up().expect(ok=False)
-    assert new_tasks(stack, "shop_migrate", earlier) == {"failed": 2}
+    assert failed not in tasks(stack, "shop_migrate")
+    assert states(stack, "shop_migrate") == {"failed": 1}

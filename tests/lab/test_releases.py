@@ -174,7 +174,7 @@ def test_a_killed_update_is_finished_by_the_next_one(stack: LabStack) -> None:
 
 
 def test_an_image_set_by_hand_stays_until_a_preview_names_it(stack: LabStack) -> None:
-    last_migration = stack.docker("/services/site_migrate")["Spec"]
+    last_migration = stack.docker("/services/site_migrate")["Version"]
     stack.ssh("n1", "docker service update --detach --no-resolve-image --image app:2 site_app")
     stack.fleet["clusters"]["blue"]["stacks"]["other"] = "other.yml"
     assert "left alone: site_app" in stack.up().expect().output
@@ -184,6 +184,6 @@ def test_an_image_set_by_hand_stays_until_a_preview_names_it(stack: LabStack) ->
 
     stack.up("--refresh").expect()
     assert served(stack) == {"3"}
-    assert stack.docker("/services/site_migrate")["Spec"] == last_migration
+    assert stack.docker("/services/site_migrate")["Version"] == last_migration
     status = stack.metalswarm("status", "--stack", "dev")
     assert status.returncode == 0, status.stdout

@@ -50,11 +50,11 @@ def test_services_that_share_a_volume_are_bound_and_other_data_gets_a_warning(db
 
 
 def test_a_stack_that_did_not_change_is_not_deployed_again(db: Database) -> None:
-    before = db.stack.docker("/services/shop_migrate")["Spec"]
+    before = db.stack.docker("/services/shop_migrate")["Version"]
     db.write({"loose": {**IDLE, "volumes": ["/scratch"], "deploy": {"labels": SCRATCH}}}, name="other")
     assert "runs again" not in db.stack.preview().expect().output
     outcome = db.stack.up().expect()
-    assert db.stack.docker("/services/shop_migrate")["Spec"] == before
+    assert db.stack.docker("/services/shop_migrate")["Version"] == before
     assert not warnings(outcome, "stays behind")
 
 

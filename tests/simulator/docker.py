@@ -187,6 +187,8 @@ def _managed(swarm: Swarm, method: str, path: str, params: dict[str, Any], body:
             if body["Role"] == "worker" and [one for one in swarm.nodes.values() if one.is_manager] == [node]:
                 raise Refusal(400, "attempting to demote the last manager of the swarm")
             swarm.update_node(node, _received(body))
+        case "POST", "services", "create":
+            swarm.put_service(_received(body))
         case "POST", "services", id_, "update":
             _check_version(params, _found(swarm.service(id_))["Version"]["Index"])
             swarm.put_service(_received(body))

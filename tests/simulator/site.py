@@ -64,8 +64,7 @@ def image_in(template: dict[str, Any]) -> str:
 
 def run_in(template: dict[str, Any]) -> str:
     """Return what tells the runs of a job apart; empty for other services."""
-    number = template["ContainerSpec"].get("Labels", {}).get("metalswarm.job")
-    return f"{number} {template['ForceUpdate']}" if number else ""
+    return str(template["ForceUpdate"]) if "metalswarm.job" in template["ContainerSpec"].get("Labels", {}) else ""
 
 
 def total_of(spec: dict[str, Any]) -> int:

@@ -76,3 +76,17 @@ def test_a_repeated_command_does_not_replace_the_version_to_go_back_to(
     monkeypatch.setattr(swarm, "_add", lambda entry, place, delay=15.0, **more: add_task(entry, place, delay, **more))
     user.fails("version crashing; up")
     assert image_in(swarm.service(WEB)["Spec"]["TaskTemplate"]) == "app:1"
+
+
+@pytest.mark.parametrize(("seconds", "ends"), [(250.0, True), (5000.0, False)])
+def test_no_drain_stops_a_migration_of_an_earlier_update(user: User, seconds: float, ends: bool) -> None:
+    deadlines, swarm = user.simulation.fleet.setdefault("deadlines", {}), user.world.swarm
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("tests.simulator.swarm._JOB_SECONDS", seconds)
+        deadlines["job"] = 20
+        user.fails("version; up")
+    (task,) = (task for task in swarm.tasks.values() if task.done_at and task.state == "running")
+    deadlines["job"] = 300
+    user.play(f"availability {swarm.nodes[task.node].host} drain; up")
+    assert (task.state == "complete") is ends
+    assert ends or "job site_migrate (a drain would stop it" in user.outcome.output

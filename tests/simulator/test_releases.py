@@ -10,7 +10,7 @@ from metalswarm.masking import keep_secrets
 from metalswarm.providers.docker_engine import DockerEngineProvider
 from metalswarm.providers.swarm_node import SwarmNodeProvider
 from tests.simulator import docker, test_guards
-from tests.simulator.site import MIGRATE, WEB, image_in, run_in, site
+from tests.simulator.site import MIGRATE, WEB, image_in, site
 from tests.simulator.test_guards import Start, User
 
 start = test_guards.start
@@ -33,7 +33,7 @@ def containers(user: User) -> set[str]:
 
 
 def last_run(user: User, job: str = MIGRATE) -> str:
-    return run_in(user.world.swarm.service(job)["Spec"]["TaskTemplate"])
+    return user.world.swarm.service(job)["ID"]
 
 
 def states(user: User) -> dict[str, str]:

@@ -117,7 +117,7 @@ def _idle_container(service: Entry, request: Request, libraries: Sequence[str]) 
     loader = next(target for target in lent.values() if target.startswith(f"{_LENT}/ld"))
     return {
         **{key: value for key, value in original.items() if key not in ("Args", "Hostname", "TTY")},
-        "Labels": {JOB_LABEL: "1"},
+        "Labels": {JOB_LABEL: "true"},
         "Command": [loader, "--library-path", _LENT, lent[BASH], "--norc", "-p", "-c", _IDLE.text],
         # The image's libraries may not fit the host's bash.
         "Env": [*original.get("Env", ()), f"{_PRELOAD}="],

@@ -158,7 +158,8 @@ class _Service:
         latest = (self.entry.get("JobStatus") or {}).get("JobIteration"), run_of(self.entry["Spec"]["TaskTemplate"])
         run = [task for task in self.tasks if (task.get("JobIteration"), run_of(task["Spec"])) == latest]
         attempts = [*{_replica(task): task for task in run}.values()]
-        if failed := [task for task in attempts if _state(task) in _FAILED]:
+        unfinished = (task for task in attempts if _state(task) != "complete")
+        if failed := [task for task in unfinished if _state(task) in _FAILED or task["DesiredState"] == "shutdown"]:
             return {subject: Fault(f"{subject} has failed: {_cause(failed)}", _PATIENCE, _show_output(name))}
         if not attempts:  # Swarm has removed the tasks of an old run, or has yet to create them
             return {subject: None}

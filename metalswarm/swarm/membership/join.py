@@ -47,6 +47,7 @@ from metalswarm.swarm.plan import (
 from metalswarm.swarm.redundancy.guard import ReplicaGuard
 from metalswarm.swarm.spec import NodeResult, NodeSpec, SwarmRecord, merged_labels
 from metalswarm.swarm.state import Local, Node, OwnEngine, View, observe_view, read_node
+from metalswarm.swarm.supervision.scheduled import await_runs_on
 from metalswarm.swarm.supervision.steady import read_returning, read_steady_globals
 from metalswarm.swarm.tasks.placement import is_forced
 from metalswarm.wait import Deadline, Pending, wait_until
@@ -446,6 +447,7 @@ class _Member:
 
         if self._drains(node):
             images_before_drain(ctx, cluster, manager, node.id, host=self.host)
+            await_runs_on(ctx, cluster, manager, node.id)
             ReplicaGuard(ctx, cluster, manager, self.host).carry_out(write, is_forced=self._is_forced)
         elif self._changes_labels(node):
             images_before_drain(ctx, cluster, manager, node.id, host=self.host, labels=labels)

@@ -1,10 +1,11 @@
-"""Scheduled jobs as the workstation sees them. An update waits for a run that it would cut off."""
+"""Jobs, chiefly scheduled ones, as the workstation sees them. An update waits for a run that it would cut off."""
 
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import asdict, replace
 
 from metalswarm.advice import on_host
+from metalswarm.cluster.job import run_of
 from metalswarm.cluster.scheduled_job import RECORD_PREFIX, Job, jobs_in, schedule_of
 from metalswarm.cluster.timer_records import ENDED, Entry, records_in, unix_time, write_request
 from metalswarm.context import Context
@@ -15,6 +16,7 @@ from metalswarm.swarm.supervision.durations import (
     job_seconds,
 )
 from metalswarm.swarm.supervision.steady import read_clock
+from metalswarm.swarm.tasks.placement import ALIVE
 from metalswarm.wait import Pending, wait_until
 
 # Time for the caller's next step. The pause ends by itself, so a killed update leaves no job switched off.
@@ -55,9 +57,35 @@ def await_runs_of(ctx: Context, cluster: str, services: Collection[Entry]) -> bo
 
 
 def await_runs_on(ctx: Context, cluster: str, manager: DockerApi, node: str) -> None:
-    """Do the same for the runs on a node that is about to be drained."""
+    """Do the same for the runs on a node that is about to be drained, and for its other jobs."""
+    _await_jobs_on(ctx, cluster, manager, node)
     if read_jobs(manager):
         _await_runs(ctx, cluster, lambda job: job.task is None or job.task.get("NodeID", "") in ("", node))
+
+
+def _await_jobs_on(ctx: Context, cluster: str, manager: DockerApi, node: str) -> None:
+    """Wait for migrations that an earlier update has left running, and for the commands of `metalswarm run`."""
+
+    def running(api: DockerApi) -> list[Entry]:
+        tasks = (task for task in api.tasks(node) if run_of(task["Spec"]) and task["DesiredState"] == "running")
+        busy = {task["ServiceID"] for task in tasks if task["Status"]["State"] in ALIVE}
+        return [service for service in api.services() if service["ID"] in busy] if busy else []
+
+    def probe() -> bool | Pending:
+        with any_manager(ctx, cluster)() as api:
+            for job in running(api):
+                stop = on_host(api.host, f"docker service rm {job['Spec']['Name']}")
+                return Pending.awaiting(f"job {job['Spec']['Name']} (a drain would stop it; {stop} ends it)")
+        return True
+
+    if jobs := running(manager):
+        wait_until(
+            "the jobs on the node have ended",
+            probe,
+            deadline=ctx.run.deadline(job_seconds(ctx, jobs)),
+            next_step="run `pulumi up` again when the job has ended",
+            passing=PASSING_ERRORS,
+        )
 
 
 @contextmanager

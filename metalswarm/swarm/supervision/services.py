@@ -30,7 +30,7 @@ from metalswarm.swarm.supervision.durations import (
     watch_seconds,
 )
 from metalswarm.swarm.tasks.forced_update import replace_tasks
-from metalswarm.swarm.tasks.jobs import stop_job
+from metalswarm.swarm.tasks.jobs import retire_if_retried, stop_job
 from metalswarm.swarm.tasks.listing import group_tasks, read_candidates, service_of
 from metalswarm.swarm.tasks.placement import ALIVE, NodeCandidate, Task, fits, has_exited, is_ending, place_of
 from metalswarm.swarm.tasks.returning import is_global
@@ -216,6 +216,8 @@ class _Watches:
                 continue
             watch.tasks, watch.since = tasks.get(id_, []), changed_at(entries[id_])
             state = self._examine(watch, entries[id_], nodes)
+            if state.phase is Phase.RUNS and is_job(entries[id_]):
+                retire_if_retried(api, entries[id_], watch.tasks)
             self._note(watch, _unless_idle(watch, entries[id_], state, now) if is_job(entries[id_]) else state, now)
             self._enforce_time_limit(api, watch, entries[id_], now)
             self._note_activity(watch, entries[id_], nodes)

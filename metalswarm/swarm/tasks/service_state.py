@@ -239,7 +239,9 @@ def _job_state(entry: Mapping[str, Any], run: Sequence[Task], nodes: Sequence[No
     if done >= wanted:
         return ServiceState(Phase.RUNS, running=wanted, wanted=wanted)
     problem, cause = f"{done} of {wanted} tasks completed", cause_of(left, overcome=True)
-    failed = [task for task in left if task.state in ("rejected", "failed")]
+    # Swarm ends the task of a drained node, and gives up that of a silent one.
+    failed = [task for task in left if task.state in ("rejected", "failed") or task.wanted == "shutdown"]
+    cause = cause or ("its host went down or was drained" if failed else "")
     restarts = max_restarts(entry)
     if most_attempts(failed) > restarts or most_attempts(task for task in failed if not has_exited(task)) >= ATTEMPTS:
         return ServiceState(Phase.FAILS, f"the job has failed ({problem})", cause, done, wanted)

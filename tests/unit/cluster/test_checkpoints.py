@@ -13,7 +13,7 @@ from tests.unit.small_fleet import small_fleet
     ("skip", "folder", "relies"),
     [
         ("true", ".metalswarm", True),
-        ("1", ".metalswarm", True),
+        ("1", "~/data", True),
         ("false", ".metalswarm", False),
         ("true", "/mnt", False),
     ],

@@ -6,14 +6,16 @@ import pytest
 
 from metalswarm.cluster.job import JOB_LABEL, completions_of, mode_of
 from metalswarm.compose.deployment import Deployment
-from metalswarm.deployment.jobs import idle_successor, with_new_runs
+from metalswarm.deployment.jobs import with_jobs_as_services
+from metalswarm.swarm.tasks.jobs import as_deployed, retire_if_retried, successor_of
 from metalswarm.swarm.tasks.listing import service_of, task_of
+from metalswarm.swarm.tasks.placement import Task
 from metalswarm.swarm.tasks.service_state import Phase, examine_service
 
 
-def deployed(deploy: dict, *existing: dict) -> dict:
+def deployed(deploy: dict) -> dict:
     stack = Deployment("shop", {"services": {"migrate": {"labels": {"own": "1"}, "deploy": deploy}}}, {})
-    return with_new_runs(stack, existing).document["services"]["migrate"]
+    return with_jobs_as_services(stack).document["services"]["migrate"]
 
 
 def template(run: str, forced: int = 0) -> dict:
@@ -22,7 +24,7 @@ def template(run: str, forced: int = 0) -> dict:
 
 
 def listed(mode: dict, run: str, forced: int = 0) -> dict:
-    spec = {"Name": "shop_migrate", "Mode": mode, "TaskTemplate": template(run, forced)}
+    spec = {"Name": "shop_migrate", "Labels": {}, "Mode": mode, "TaskTemplate": template(run, forced)}
     return {"ID": "job", "Spec": spec, "Version": {"Index": 57}, "CreatedAt": "2026-01-01T00:00:00Z"}
 
 
@@ -42,10 +44,8 @@ def test_a_completed_task_never_restarts(mode: str, given: dict, policy: dict) -
     assert deploy["update_config"]["failure_action"] == "continue"
 
 
-def test_each_deployment_is_another_run() -> None:
-    job = {"mode": "replicated-job"}
-    assert deployed(job)["labels"] == {"own": "1", JOB_LABEL: "1"}
-    assert deployed(job, listed({"Replicated": {"Replicas": 1}}, "1"))["labels"][JOB_LABEL] == "57"
+def test_a_job_keeps_its_own_labels() -> None:
+    assert deployed({"mode": "replicated-job"})["labels"] == {"own": "1", JOB_LABEL: "true"}
 
 
 def test_other_services_stay_as_they_are() -> None:
@@ -56,8 +56,8 @@ def test_other_services_stay_as_they_are() -> None:
     ("mode", "run", "meant", "completions"),
     [
         ({"Replicated": {"Replicas": 2}}, "", "Replicated", 0),
-        ({"Replicated": {"Replicas": 2}}, "5", "ReplicatedJob", 2),
-        ({"Global": {}}, "5", "GlobalJob", 0),
+        ({"Replicated": {"Replicas": 2}}, "true", "ReplicatedJob", 2),
+        ({"Global": {}}, "true", "GlobalJob", 0),
         ({"ReplicatedJob": {"MaxConcurrent": 1, "TotalCompletions": 3}}, "", "ReplicatedJob", 3),
     ],
 )
@@ -70,23 +70,69 @@ def test_a_listed_service_has_the_mode_of_its_file(mode: dict, run: str, meant: 
 @pytest.mark.parametrize(
     ("ran", "wanted", "phase"),
     [
-        (template("5", 1), "shutdown", Phase.RUNS),
-        (template("4", 1), "shutdown", Phase.STARTS),
-        (template("5", 0), "shutdown", Phase.STARTS),
-        (template("5", 1), "remove", Phase.STARTS),
+        (template("true", 1), "shutdown", Phase.RUNS),
+        (template("true", 0), "shutdown", Phase.STARTS),
+        (template("true", 1), "remove", Phase.STARTS),
     ],
-    ids=["this run", "the last release", "before a forced update", "before it was scaled to 0"],
+    ids=["this run", "before a forced update", "before it was scaled to 0"],
 )
 def test_only_a_task_of_the_latest_run_completes_a_job(ran: dict, wanted: str, phase: Phase) -> None:
     task = task_of({"ID": "t", "Slot": 1, "Spec": ran, "Status": {"State": "complete"}, "CreatedAt": "2026-02"})
-    job = listed({"Replicated": {"Replicas": 1}}, "5", 1)
+    job = listed({"Replicated": {"Replicas": 1}}, "true", 1)
     assert examine_service(job, [replace(task, wanted=wanted)], ()).phase is phase
 
 
-@pytest.mark.parametrize("mode", [{"ReplicatedJob": {"TotalCompletions": 1}}, {"GlobalJob": {}}])
-def test_the_successor_of_a_job_in_swarms_mode_keeps_its_image_and_has_no_task(mode: dict) -> None:
-    spec = idle_successor(listed(mode, "")["Spec"])
-    assert mode_of(spec) in mode
-    assert spec["TaskTemplate"]["ContainerSpec"]["Image"] == "shop@sha256:1"
+def attempt(state: str, slot: int = 1, node: str = "n1") -> Task:
+    return Task(f"{state} {slot}", "job", slot, node, state, "shutdown", "2026-02", run="0")
+
+
+@pytest.mark.parametrize("state", ["running", "shutdown"], ids=["down", "drained"])
+def test_a_job_without_restarts_fails_with_its_host(state: str) -> None:
+    found = examine_service(listed({"Replicated": {"Replicas": 1}}, "true"), [attempt(state)], ())
+    assert (found.phase, found.cause) == (Phase.FAILS, "its host went down or was drained")
+
+
+def has_no_tasks(spec: dict) -> bool:
     is_nowhere = service_of({"ID": "job", "Spec": spec}).constraints == ("node.id == none",)
-    assert spec["Mode"] == ({"Global": {}} if is_nowhere else {"Replicated": {"Replicas": 0}})
+    return spec["Mode"] == ({"Global": {}} if is_nowhere else {"Replicated": {"Replicas": 0}})
+
+
+@pytest.mark.parametrize(
+    ("mode", "run"),
+    [
+        ({"ReplicatedJob": {}}, ""),
+        ({"GlobalJob": {}}, ""),
+        ({"Replicated": {"Replicas": 2}}, "true"),
+        ({"Global": {}}, "true"),
+    ],
+)
+def test_the_successor_of_a_job_keeps_its_image_and_has_not_run(mode: dict, run: str) -> None:
+    job = listed(mode, run)
+    spec = successor_of(job["Spec"])
+    assert mode_of(spec) == mode_of(job["Spec"])
+    assert spec["TaskTemplate"]["ContainerSpec"]["Image"] == "shop@sha256:1"
+    assert has_no_tasks(spec)
+    assert examine_service({**job, "Spec": spec}, [], ()).phase is Phase.FAILS
+    assert successor_of(spec) == spec
+
+
+class Manager(list):
+    def service_update(self, service: str, version: int, spec: dict) -> None:
+        self.append(spec)
+
+
+@pytest.mark.parametrize(("mode", "slot"), [({"Replicated": {"Replicas": 1}}, 1), ({"Global": {}}, 0)])
+def test_a_completed_job_is_retired_only_after_a_restart(mode: dict, slot: int) -> None:
+    job, updates = listed(mode, "true"), Manager()
+    job["Spec"]["TaskTemplate"]["Placement"] = {"Constraints": []}
+    retire_if_retried(updates, job, [attempt("complete", slot), attempt("complete", 2 * slot, "n2")])
+    assert not updates
+
+    tasks = [attempt("failed", slot), attempt("complete", slot)]
+    retire_if_retried(updates, job, tasks)
+    (spec,) = updates
+    assert has_no_tasks(spec)
+    assert as_deployed(spec) == job["Spec"]
+    assert examine_service({**job, "Spec": spec}, tasks, ()).phase is Phase.RUNS
+    retire_if_retried(updates, {**job, "Spec": spec}, tasks)
+    assert len(updates) == 1

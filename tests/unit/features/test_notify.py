@@ -228,7 +228,10 @@ def test_a_failed_migration_is_over_when_a_later_one_completes(world, watch, is_
     service = world.services["migrate"]
     for index, state, words in ((1, "failed", "blue: job migrate has failed"), (2, "complete", "resolved")):
         if is_ours:
-            service["Spec"]["TaskTemplate"] = {"ContainerSpec": {"Labels": {"metalswarm.job": str(index)}}}
+            service["Spec"]["TaskTemplate"] = {
+                "ContainerSpec": {"Labels": {"metalswarm.job": "true"}},
+                "ForceUpdate": index,
+            }
         else:
             service["Spec"]["Mode"], service["JobStatus"] = {"ReplicatedJob": {}}, {"JobIteration": {"Index": index}}
         world.add_task("migrate", state)
