@@ -11,7 +11,14 @@ import pytest
 
 from metalswarm.compose.stacks import read_sources
 from metalswarm.deployment.builds.builder import Builder, DockerFailed
-from metalswarm.masking import keep_secret_settings, keep_secrets, masked, masked_output
+from metalswarm.masking import (
+    keep_secret_settings,
+    keep_secrets,
+    keep_stack_secrets,
+    knows_stack_secrets,
+    masked,
+    masked_output,
+)
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.wait import Run
 from tests.unit.small_fleet import document, small_fleet
@@ -47,12 +54,19 @@ def test_a_secret_is_hidden_however_a_program_quotes_it(form):
         ("postgres://shop:c0rrect%40horse@db/shop", "password c0rrect@horse failed", "password ${db} failed"),
         ("postgres://shop:c0rrect/h+rse=@db/shop", "password c0rrect/h+rse= failed", "password ${db} failed"),
         ("postgres://db/shop?sslkey=k&password=correct-horse&sslmode=require", "correct-horse", "${db}"),
+        ("password=Zx9k&Q7rTm2", "login failed for Zx9k&Q7rTm2", "login failed for ${db}"),
         ("Server=db;Password=correct-horse;Encrypt=true", "correct-horse", "${db}"),
         ("\ufeffcorrect-horse\r\n", "correct-horse", "${db}"),
         ("c0rrect&<horse>", r'{"dsn":"c0rrect\u0026\u003chorse\u003e"}', '{"dsn":"${db}"}'),
         ("c0rrect/horse!", "c0rrect/horse%21 c0rrect%2Fhorse!", "${db} ${db}"),
         ('{"api_key": "correct-horse"}', "correct-horse", "${db}"),
         ("correct-horse-battery", "value correct-ho...: too long", "value ${db}...: too long"),
+        ("x9x9x9x9-horse", "value x9x9x9...: too long", "value ${db}...: too long"),
+        ("correct-horse", "corrupt cor...", "corrupt cor..."),
+        ("a1\nb2\nc3", r'"a1\nb2\nc3"', '"${db}"'),
+        ("n1x", "host n1x", "host n1x"),
+        ("correct horse", "?password=correct+horse", "?password=${db}"),
+        ('c0rrect&"hörse', r'{"dsn":"c0rrect&\"hörse"}', '{"dsn":"${db}"}'),
         ("https://hooks.test/correct-horse", "allowed: https://...", "allowed: https://..."),
         ("AWS_DEFAULT_REGION=eu-west-1\n", "s3.eu-west-1.test", "s3.eu-west-1.test"),
     ],
@@ -68,6 +82,20 @@ def test_an_ordinary_word_is_hidden_in_the_output_of_programs_and_as_an_encrypte
     assert (masked(value), masked_output(value)) == (value, "${VALUE}")
     keep_secret_settings([value])
     assert masked(value) == "[secret]"
+
+
+def test_a_secret_that_begins_with_another_one_is_hidden_completely():
+    keep_secrets({"correct-horse": "short", "correct-horse-battery": "long"})
+    assert masked("correct-horse-battery, correct-horse") == "${long}, ${short}"
+
+
+def test_a_secret_keeps_its_first_name_unless_a_compose_file_names_it():
+    keep_secrets({"correct-horse": "first"})
+    keep_secrets({"correct-horse": "second"})
+    assert masked("correct-horse") == "${first}"
+    keep_stack_secrets("blue", {"correct-horse": "PASSWORD", "battery-staple": "TOKEN"})
+    assert masked("correct-horse battery-staple") == "${PASSWORD} ${TOKEN}"
+    assert (knows_stack_secrets("blue"), knows_stack_secrets("green")) == (True, False)
 
 
 def test_all_credentials_are_hidden_before_their_first_use_but_no_public_key():
