@@ -4,7 +4,9 @@ import base64
 import json
 import re
 import subprocess
+import threading
 from contextlib import nullcontext
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
@@ -21,6 +23,7 @@ from metalswarm.features.private_network import peers, reach
 from metalswarm.features.private_network.files import SCRIPT, Survey
 from metalswarm.features.private_network.plan import FEATURE, objections
 from metalswarm.features.private_network.status import MeshStatus
+from metalswarm.features.private_network.wireguard import private_key, public_key
 from metalswarm.host.firewall import Filter
 from metalswarm.host.script import parse_result
 from metalswarm.settings.load import load_fleet
@@ -226,6 +229,52 @@ def test_a_leaving_host_stays_a_peer_until_it_has_left_even_if_it_is_dead(load, 
     assert [listed for host, _, listed in calls if host == "a"] == ["bcd", "bd"]
 
 
+@pytest.mark.parametrize(
+    ("name", "changes", "listed"),
+    [
+        ("d", {}, "bcd"),
+        ("d", {"cluster": "green"}, "bc"),
+        ("d", {"outer": ""}, "bc"),
+        ("d", {"address": "198.18.0.2"}, "bc"),
+        ("b", {"outer": HOSTS["b"]}, "bc"),
+        ("b", {}, "bbc"),
+    ],
+    ids=["leaving", "other cluster", "no tunnel", "address taken", "key taken", "name taken"],
+)
+def test_a_leaving_host_is_a_peer_only_in_its_cluster_and_with_its_own_address_and_key(
+    load, run, name, changes, listed
+):
+    ctx, calls = run(load(private_network={"addresses": {"b": "198.18.0.2"}}))
+    leaving = replace(Member("blue", "198.18.0.4", frozenset(), "key", "192.0.2.4"), **changes)
+    lists, ssh = peers.Peers().begin(ctx.fleet, lambda: {name: leaving}), SimpleNamespace(access=ctx.access("a"))
+    lists.install(ctx, ssh, FEATURE.spec(ctx.fleet, "a"))
+    lists.send(ctx, ssh, "blue")
+    assert calls == [("a", "install", listed), ("a", "peers", listed)]
+
+
+@pytest.mark.parametrize("cluster", ["blue", "removed"])
+def test_a_cluster_without_a_private_network_gets_no_peers(load, run, cluster):
+    ctx, calls = run(load(private_network=False))
+    peers.Peers().send(ctx, SimpleNamespace(access=ctx.access("a")), cluster)
+    assert calls == []
+
+
+def test_a_new_seed_gives_each_present_member_its_own_new_key_and_no_key_to_a_joining_host(load, run, monkeypatch):
+    old = load({name: HOSTS[name] for name in "ab"})
+    ctx, _ = run(load(top={"seed_number": 2}))
+    sent = {}
+    script = SimpleNamespace(run=lambda ssh, verb, *_, stdin="", **__: sent.update({(ssh.access.host, verb): stdin}))
+    monkeypatch.setattr(peers, "SCRIPT", script)
+    peers.switch_keys(ctx, old, "blue")
+    peers.Peers().send(ctx, SimpleNamespace(access=ctx.access("a")), "blue")
+    seed, (a, b, c) = base64.b64decode(SEEDS["metalswarm:seed-2"]), (FEATURE.spec(ctx.fleet, one).own for one in "abc")
+    assert {call: re.findall(r"Key = (\S+)", text) for call, text in sent.items() if text} == {
+        ("a", "stage"): [private_key(seed, "blue", a), public_key(seed, "blue", b)],
+        ("b", "stage"): [private_key(seed, "blue", b), public_key(seed, "blue", a)],
+        ("a", "peers"): [public_key(seed, "blue", b), public_key(seed, "blue", c)],
+    }
+
+
 def test_no_key_is_switched_until_all_hosts_have_the_new_ones(load, run):
     old, new = load(), load(top={"seed_number": 2})
     ctx, calls = run(new, dead="c")
@@ -235,6 +284,19 @@ def test_no_key_is_switched_until_all_hosts_have_the_new_ones(load, run):
     ctx, calls = run(new)
     peers.switch_keys(ctx, old, "blue")
     assert [verb for _, verb, _ in calls] == ["stage"] * 3 + ["switch"] * 3
+
+
+def test_all_hosts_switch_their_keys_at_the_same_moment(load, run, monkeypatch):
+    ctx, _ = run(load(top={"seed_number": 2}))
+    together, switched = threading.Barrier(len(HOSTS), timeout=20), []
+
+    def call(_, verb, **__):
+        if verb == "switch":
+            switched.append(together.wait())
+
+    monkeypatch.setattr(peers, "SCRIPT", SimpleNamespace(run=call))
+    peers.switch_keys(ctx, load(), "blue")
+    assert len(switched) == len(HOSTS)
 
 
 def test_a_silent_peer_sends_data_to_the_host_so_that_it_renews_their_session(load, run, monkeypatch):
