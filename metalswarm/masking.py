@@ -47,13 +47,27 @@ class Mask:
         self._labels = {form: label for secret, label in labels.items() for form in _forms(secret, secret in lenient)}
 
     def __call__(self, text: str) -> str:
-        if present := sorted((form for form in self._labels if form in text), key=len, reverse=True):
-            text = re.sub("|".join(map(re.escape, present)), lambda match: self._labels[match[0]], text)
-        *cut, rest = text.split(_CUT)
-        return _CUT.join([*map(self._without_beginning, cut), rest])
+        pieces, done = [], 0
+        for start, end, label in sorted(self._places(text), key=lambda place: (place[0], -place[1])):
+            if start >= done:
+                pieces += [text[done:start], label]
+            done = max(done, end)
+        return "".join([*pieces, text[done:]])
 
-    def _without_beginning(self, text: str) -> str:
-        """Mask the beginning of a secret at the end of a text."""
+    def _places(self, text: str) -> Iterator[tuple[int, int, str]]:
+        """Yield start, end and label of each secret, whole or cut short. They may overlap."""
+        if present := sorted((form for form in self._labels if form in text), key=len, reverse=True):
+            for match in re.finditer("|".join(map(re.escape, present)), text):
+                yield match.start(), match.end(), self._labels[match[0]]
+        offset = 0
+        for cut in text.split(_CUT)[:-1]:
+            start, label = self._beginning_in(cut)
+            if start < len(cut):
+                yield offset + start, offset + len(cut), label
+            offset += len(cut) + len(_CUT)
+
+    def _beginning_in(self, text: str) -> tuple[int, str]:
+        """Return position and label of the beginning of a secret at the end of a text."""
         starts = (
             (start, label)
             for form, label in self._labels.items()
@@ -61,8 +75,7 @@ class Mask:
             for start in range(max(0, len(text) - len(form)), len(text) - BY_CHANCE)
             if form.startswith(text[start:]) and not _SCHEME.fullmatch(text[start:])
         )
-        start, label = min(starts, default=(len(text), ""))
-        return text[:start] + label
+        return min(starts, default=(len(text), ""))
 
 
 @cache

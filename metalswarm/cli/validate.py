@@ -15,6 +15,7 @@ from metalswarm.compose.normal_form import has_docker, normalise_here
 from metalswarm.compose.output_cache import OutputCache
 from metalswarm.compose.prepare import Prepared, prepare_stacks
 from metalswarm.compose.syntax.names import UNREAD_SECRET
+from metalswarm.deployment.jobs import with_jobs_as_services
 from metalswarm.errors import SettingsError
 from metalswarm.masking import masked
 from metalswarm.paths import is_file
@@ -85,9 +86,8 @@ def _show(fleet: Fleet, root: Path, prepared: Mapping[str, Prepared]) -> None:
             prepared.get(cluster.name, Prepared()), image_volumes=read_known(fleet, id_, root).image_volumes
         )
         for source in stacks.sources:
-            text = yaml.safe_dump(
-                shown_document(source, stacks.normal[source.name]), sort_keys=False, allow_unicode=True
-            )
+            document = with_jobs_as_services(shown_document(source, stacks.normal[source.name]))
+            text = yaml.safe_dump(document, sort_keys=False, allow_unicode=True)
             _echo(f"---\n# Docker stack {source.name} of cluster {cluster.name}\n{_UNASKED}\n{text}", nl=False)
 
 

@@ -1,11 +1,13 @@
 """The release of a cluster's Docker stacks: fetch the images, run the jobs, update the services, compare, record."""
 
+import math
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
+from metalswarm.cluster.job import is_job
 from metalswarm.compose.deployment import Deployment, deployment_of
 from metalswarm.compose.normal_form import has_docker, normalise_here, with_mtu
 from metalswarm.compose.output_cache import OutputCache
@@ -24,7 +26,7 @@ from metalswarm.deployment.drift import CLOSED_PORT, FAILED_UPDATE, UNLISTED_TAS
 from metalswarm.deployment.failure import explain_failures
 from metalswarm.deployment.gate import Gate
 from metalswarm.deployment.ingress import closed_services
-from metalswarm.deployment.manager import newest_manager
+from metalswarm.deployment.manager import newest_manager, services_named
 from metalswarm.deployment.minimum import recreated_with_minimum
 from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of
 from metalswarm.deployment.paused import diagnosed, version_of
@@ -36,14 +38,18 @@ from metalswarm.deployment.steps import Step, Steps
 from metalswarm.deployment.stopped import blames_version, retry_command
 from metalswarm.deployment.turn import Turn
 from metalswarm.deployment.verify import failed_updates
+from metalswarm.docker.api import PASSING_ERRORS
 from metalswarm.errors import Cancelled, ClusterError, MetalError, PlanRefused
 from metalswarm.swarm.health.tasks import find_ailing
-from metalswarm.swarm.managers import ReachableManagers, any_manager, open_manager
+from metalswarm.swarm.managers import Managers, ReachableManagers, any_manager, open_manager
 from metalswarm.swarm.network.mtu import detected_mtu
 from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
 from metalswarm.swarm.stacks_values import read_values
 from metalswarm.swarm.supervision.arrivals import await_cards
+from metalswarm.swarm.tasks.jobs import stop_job
 from metalswarm.swarm.tasks.listing import read_tasks
+from metalswarm.swarm.tasks.restarts import max_restarts
+from metalswarm.swarm.tasks.service_state import Phase
 
 # Versions of the command from which it can print the normal form.
 _CONFIG_VERSION = 23
@@ -104,6 +110,7 @@ def deploy_stacks(
     blame({name: version for release in releases for name, version in _failed_versions(release, scope)})
     released = _record_successes(steps, after, record)
     if error := _explain(steps, prepared, {release.name for release in stopped}):
+        _stop_failed_jobs(managers, releases)  # only now, because the error quotes their output
         raise turn.as_reported(error)
 
     # 4. A change of one stack can break the routes of another.
@@ -119,6 +126,17 @@ def deploy_stacks(
     if with_consul or scope.has_tokens:
         revoke_unused(ctx, cluster, with_consul)
     return released
+
+
+def _stop_failed_jobs(managers: Managers, releases: Sequence[Release]) -> None:
+    """Stop the failed jobs that Swarm would restart without end."""
+    failed = {name for release in releases for name, state in release.failures.items() if state.phase is Phase.FAILS}
+    if not failed:
+        return
+    with suppress(*PASSING_ERRORS), managers() as api:  # the release has failed anyway
+        for entry in services_named(api, failed):
+            if is_job(entry) and max_restarts(entry) == math.inf:
+                stop_job(api, entry)
 
 
 def _stays_stopped(release: Release, scope: Scope) -> bool:

@@ -1,18 +1,14 @@
 """The services that Docker gets for the jobs of a Compose file. See :mod:`metalswarm.cluster.job`. No I/O."""
 
-from dataclasses import replace
-
 from metalswarm.cluster.job import JOB_LABEL
-from metalswarm.compose.deployment import Deployment
 from metalswarm.deployment.objects import Entry
 
 # Swarm takes the end of a new task for a failed update, also if that task has succeeded.
 _UPDATE = {"parallelism": 0, "order": "stop-first", "failure_action": "continue", "monitor": "1s"}
 
 
-def with_jobs_as_services(stack: Deployment) -> Deployment:
-    services = {name: _as_service(service) for name, service in stack.document["services"].items()}
-    return replace(stack, document={**stack.document, "services": services})
+def with_jobs_as_services(document: Entry) -> Entry:
+    return {**document, "services": {name: _as_service(service) for name, service in document["services"].items()}}
 
 
 def _as_service(service: Entry) -> Entry:
@@ -23,7 +19,7 @@ def _as_service(service: Entry) -> Entry:
     policy = dict(deploy.get("restart_policy") or {})
     if policy.get("condition") != "none":
         policy["condition"] = "on-failure"
-    deploy = {**deploy, "mode": mode, "restart_policy": policy, "update_config": _UPDATE}
+    deploy = {**deploy, "mode": mode, "restart_policy": policy, "update_config": {**_UPDATE}}
     deploy.pop("rollback_config", None)
     if mode == "replicated":
         deploy.setdefault("replicas", 1)

@@ -281,7 +281,8 @@ class _StackSteps:
                 renew_job(ctx, self._managers, entry)
             forget_hand_image(ctx, self._managers, entry, str(release.services[name_of(entry)]["image"]))
         stack = with_bindings(release.part(services), bound)
-        release.refusal = deploy_stack(ctx, cluster, self._managers, with_jobs_as_services(stack), self._resolve_rule())
+        stack = replace(stack, document=with_jobs_as_services(stack.document))
+        release.refusal = deploy_stack(ctx, cluster, self._managers, stack, self._resolve_rule())
         after, seed = entries_of(self._managers, services), ctx.credentials.seed()
         for action in service_actions(cluster, [stack], steps.before, after, seed, steps.digests):
             ctx.run.record(action)

@@ -1,4 +1,4 @@
-"""Where Pulumi keeps the states of a project."""
+"""The backend in which Pulumi keeps the states of a project."""
 
 import json
 import os

@@ -66,7 +66,7 @@ def repository_steps(root: Path) -> list[str]:
         "  3. Set the secret PULUMI_CONFIG_PASSPHRASE, and the variable PULUMI_BACKEND_URL: the address at which the",
         "     runner finds the state. `pulumi whoami --verbose` prints yours. If it is a local directory, first",
         f'     move the state, as the section "Set up the repository" in {manual("operations/pull-requests.md")}',
-        "     explains.",
+        "     explains. In .envrc, change `true` to `false` in the line of PULUMI_SKIP_CHECKPOINTS.",
         f"  4. Create the label {LABEL}, which approves erased disks.",
         "  5. Commit all files, and push them to main. Protect main, and require the check `preview` on GitHub,",
         "     `Preview / preview (pull_request)` on Gitea and Forgejo.",

@@ -6,7 +6,7 @@ import pytest
 
 from metalswarm.deployment import manager
 from tests.simulator import test_releases
-from tests.simulator.site import MIGRATE, WEB, image_in
+from tests.simulator.site import MIGRATE, WEB, image_in, total_of
 from tests.simulator.test_guards import User
 from tests.simulator.test_releases import running, states
 
@@ -90,3 +90,12 @@ def test_no_drain_stops_a_migration_of_an_earlier_update(user: User, seconds: fl
     user.play(f"availability {swarm.nodes[task.node].host} drain; up")
     assert (task.state == "complete") is ends
     assert ends or "job site_migrate (a drain would stop it" in user.outcome.output
+
+
+def test_a_failed_migration_is_not_restarted_without_end(user: User) -> None:
+    user.version("unmigratable")
+    user.simulation.stacks["site"]["services"]["migrate"]["deploy"] = {"mode": "replicated-job"}
+    assert "non-zero exit (1)" in user.fails("up")
+    assert total_of(user.world.swarm.service(MIGRATE)["Spec"]) == 0
+    assert not user.simulation.status().good
+    user.succeeds("version; up; status")

@@ -12,6 +12,7 @@ import pytest
 from metalswarm.compose.stacks import read_sources
 from metalswarm.deployment.builds.builder import Builder, DockerFailed
 from metalswarm.masking import (
+    Mask,
     keep_secret_settings,
     keep_secrets,
     keep_stack_secrets,
@@ -157,3 +158,11 @@ def test_the_names_of_services_and_volumes_are_no_secrets_of_another_stack(tmp_p
     read_sources(small_fleet(tmp_path, wanted), "blue", tmp_path, {})
     assert masked_output("shop_db has p_db_d") == "shop_db has ${PASSWORD}"
     assert "${VOLUME}" not in masked_output("shop_db_data")
+
+
+def test_a_shortened_secret_is_hidden_beyond_a_part_that_is_a_secret_too() -> None:
+    assert Mask({"password=Zx9k&Q7rTm2": "${DSN}"})("value Zx9k&Q7rTm... is wrong") == "value ${DSN}... is wrong"
+
+
+def test_a_secret_with_dots_is_hidden_once() -> None:
+    assert Mask({"Zx9kQ7rT...m2Lp8": "${KEY}"})("key Zx9kQ7rT...m2Lp8, again") == "key ${KEY}, again"

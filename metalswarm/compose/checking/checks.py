@@ -7,7 +7,7 @@ from typing import Any
 
 from metalswarm.compose.checked import CheckedCluster, CheckedService, CheckedStack
 from metalswarm.compose.checking.conversion_checks import check_conversion
-from metalswarm.compose.checking.database_checks import check_shared_data
+from metalswarm.compose.checking.database_checks import check_one_server, check_shared_data
 from metalswarm.compose.checking.definition_checks import check_files, check_objects, check_service
 from metalswarm.compose.checking.following_checks import check_followers
 from metalswarm.compose.checking.label_checks import check_labels
@@ -71,6 +71,7 @@ def check_stacks(
     taken = ports_in_use(driver, spec.swarm.data_path_port, hosts)
     _check_ports(services, {**taken, spec.swarm.port: "the Docker API"})
     _check_makers(stacks)
+    check_one_server(services)
     if not problems.lines:  # it needs valid values
         check_followers(stacks, services)
     _check_subnets(stacks, hosts, overlays(spec.swarm, {})["ingress"])

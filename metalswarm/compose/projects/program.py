@@ -28,6 +28,7 @@ _SECONDS = 60
 # Source: docker/cli, cli-plugins/manager/manager_unix.go.
 _PLUGINS = ("/usr/local/lib", "/usr/local/libexec", "/usr/lib", "/usr/libexec")
 _RELATIVE = "--no-path-resolution"
+_NOT_UTF_8 = "line 1: unexpected character in a variable; save files of variables as UTF-8, with lines like NAME=value"
 _SSH_KEY = (
     "build.ssh: has a key with a path, which Docker Compose cannot pass on; allowed: `ssh: [default]`, after "
     "`ssh-add` has given the key to your agent"
@@ -98,6 +99,7 @@ def read_with_compose(
         said = "; ".join(line.strip() for line in asked.stderr.splitlines() if line.strip() and line[:5] != "time=")
         # Compose repeats the line of a broken file of variables, which may have a password.
         said = re.sub(r"(line \d+: (?:unterminated quoted value|unexpected character)).*", r"\1 in a variable", said)
+        said = said.replace("line 1: unexpected character in a variable", _NOT_UTF_8)
         broken = "a value has a `${` that begins no variable; put it in single quotes"
         said = re.sub("(?i)invalid template.*", broken, said)
         if re.search(r"MarshalJSON for type \*?types\.SSHKey", said):

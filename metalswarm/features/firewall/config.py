@@ -7,6 +7,7 @@ from typing import Annotated, Any, Self
 from pydantic import Field, model_validator
 
 from metalswarm.features.firewall.spec import CLUSTER_PORTS, GROUPS, covers
+from metalswarm.features.firewall.spec import derive as derive  # the settings look it up here
 from metalswarm.settings.models.inventory_model import Model
 from metalswarm.settings.values.rules import Rules, problem
 

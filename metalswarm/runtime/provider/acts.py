@@ -9,6 +9,7 @@ from importlib import import_module
 from metalswarm.settings.models.features import feature_modules
 
 MODULES = (
+    "metalswarm.cluster.rollout_state.trials",
     "metalswarm.commands.cluster_backup.backup",
     "metalswarm.compose.syntax.names",
     "metalswarm.consul.formed",

@@ -57,7 +57,7 @@ def successor_of(spec: _Spec) -> _Spec:
 
 def stop_job(api: DockerApi, entry: _Spec) -> None:
     """End the tasks of a job for good. A global job is removed until its next deployment."""
-    if completions_of(entry["Spec"]):
+    if mode_of(entry["Spec"]) == "ReplicatedJob":
         _set_retired(api, entry, has_failed=True)
     else:
         api.service_remove(entry["ID"])

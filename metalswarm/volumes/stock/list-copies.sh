@@ -23,6 +23,7 @@ print_copy() {
 [ -d "$1/volumes" ] || exit 0
 cd -- "$1/volumes" || exit
 for directory in */; do
+    [ -d "$directory" ] || continue
     name=${directory%/}
     if is_anonymous "$name"; then
         [ -d "$name/_data" ] || echo "taken $name"

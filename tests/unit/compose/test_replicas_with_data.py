@@ -68,3 +68,34 @@ def test_spread_replicas_do_not_read_an_empty_volume_unasked(tmp_path, label, fo
     prepared = prepare(tmp_path, text % f"{SPREAD}, labels: {{metalswarm.stays-with: {label}}}")
     assert not prepared.harms
     assert [*consumers_in("shop", prepared.normal["shop"])][1].follows == follows
+
+
+def postgres(name, more=""):
+    return f"  {name}: {{image: 'postgres:17', volumes: ['data:/var/lib/postgresql/data'], {more}}}\n"
+
+
+@pytest.mark.parametrize(
+    ("services", "place"),
+    [
+        (postgres("db", "deploy: {replicas: 2, labels: {metalswarm.stays-with: shop_data}}"), "db.deploy.replicas = 2"),
+        (postgres("db") + postgres("other"), "has the data of service shop_db too"),
+        (postgres("db") + postgres("other", "command: postgres -c fsync=on"), "has the data of service shop_db too"),
+    ],
+)
+def test_two_servers_never_get_the_files_of_one_database(tmp_path, services, place):
+    (harm,) = prepare(tmp_path, f"services:\n{services}volumes: {{data: {{}}}}").harms
+    assert place in harm
+    assert "two servers would write the files in shop_data" in harm
+
+
+@pytest.mark.parametrize(
+    "other",
+    [
+        "command: sleep 1d",
+        "deploy: {replicas: 0}",
+        "deploy: {mode: replicated-job}",
+        "environment: {PGDATA: /var/lib/postgresql/data/second}",
+    ],
+)
+def test_another_service_may_mount_the_files_of_a_database(tmp_path, other):
+    assert not prepare(tmp_path, f"services:\n{postgres('db')}{postgres('other', other)}volumes: {{data: {{}}}}").harms

@@ -5,7 +5,6 @@ from dataclasses import replace
 import pytest
 
 from metalswarm.cluster.job import JOB_LABEL, completions_of, mode_of
-from metalswarm.compose.deployment import Deployment
 from metalswarm.deployment.jobs import with_jobs_as_services
 from metalswarm.swarm.tasks.jobs import as_deployed, retire_if_retried, successor_of
 from metalswarm.swarm.tasks.listing import service_of, task_of
@@ -14,8 +13,8 @@ from metalswarm.swarm.tasks.service_state import Phase, examine_service
 
 
 def deployed(deploy: dict) -> dict:
-    stack = Deployment("shop", {"services": {"migrate": {"labels": {"own": "1"}, "deploy": deploy}}}, {})
-    return with_jobs_as_services(stack).document["services"]["migrate"]
+    document = {"services": {"migrate": {"labels": {"own": "1"}, "deploy": deploy}}}
+    return with_jobs_as_services(document)["services"]["migrate"]
 
 
 def template(run: str, forced: int = 0) -> dict:
