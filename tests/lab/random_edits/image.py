@@ -26,9 +26,10 @@ def program_root(folder: Path, name: str, source: str, target: str) -> Path:
         run("dpkg-deb", "--extract", package, tree)
     program = tree / source
     search = ":".join({str(library.parent) for library in tree.rglob("lib*.so*")})
-    libraries = re.findall(r"(/\S+) \(0x", run("env", f"LD_LIBRARY_PATH={search}", "ldd", program))
+    libraries = re.findall(r"(?:(\S+) => )?(/\S+) \(0x", run("env", f"LD_LIBRARY_PATH={search}", "ldd", program))
     with tarfile.open(folder / "root.tar", "w", dereference=True) as out:
         out.add(program, target)
-        for library in libraries:
-            out.add(library, library.removeprefix(str(tree)))
+        for needed, library in libraries:
+            # This machine may have a library in a directory that only its own ld.so.conf names.
+            out.add(library, f"usr/lib/{needed}" if needed and "/" not in needed else library)
     return folder / "root.tar"
