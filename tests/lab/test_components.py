@@ -32,6 +32,7 @@ pulumi.export("agents", consul.nodes)
 pulumi.export("engine", hosts["n2"].engine_version)
 """
 SWARM_STATE = "docker info --format '{{.Swarm.LocalNodeState}}'"
+ENGINE_PROCESS = "systemctl show --property MainPID docker"
 BOOT_ID = "cat /proc/sys/kernel/random/boot_id"
 
 
@@ -72,12 +73,17 @@ def test_a_swarm_grows_and_shrinks_and_a_worker_becomes_a_docker_host(pulumi_bin
 
         assert up(["n1", "n2", "n3"], workers=["n2", "n3"]) == {"n3"}
 
-        assert up(["n1", "n2", "n3"], workers=["n3"]) == {"n2"}
+        # The first worker keeps backups. The others learn of its successor, and their engines keep running.
+        engines = [stack.ssh(host, ENGINE_PROCESS) for host in ("n1", "n3")]
+        assert up(["n1", "n2", "n3"], workers=["n3"]) == {"n1", "n2", "n3"}
+        assert "backup" in stack.said[-2]
+        assert [stack.ssh(host, ENGINE_PROCESS) for host in ("n1", "n3")] == engines
         assert (stack.ssh("n2", SWARM_STATE), stack.ssh("n2", BOOT_ID)) == ("inactive", booted)
         status = stack.metalswarm("status", "--stack", "dev")
         assert status.returncode == 0, status.stdout + status.stderr
 
-        assert up(["n1", "n2"], workers=[]) == {"n3"}
+        assert up(["n1", "n2"], workers=[]) == {"n1", "n3"}
+        assert stack.ssh("n1", ENGINE_PROCESS) == engines[0]
         assert MANAGER_KEY not in stack.project.state_text() + "".join(stack.said)
 
         stack.destroy("--run-program").expect()
