@@ -91,13 +91,17 @@ def admit_tunnel(ctx: Context, hosts: Collection[str]) -> str:
 def describe_unreached(cluster: ClusterSpec, host: str, others: Collection[str], admit: str = "") -> Shortfall:
     """:param admit: result of :func:`admit_tunnel`."""
     assert cluster.private_network
-    if admit:
+    seen = f"{host} cannot reach {', '.join(others)} through the private network"
+    port = (
+        f"open {cluster.private_network.port}/udp between their addresses in the inventory, in the firewalls of the "
+        "hosts and of their providers"
+    )
+    if admit:  # WireGuard's last handshake also looks recent for three minutes after the tunnel has broken
         return Shortfall(
-            f"{host} cannot reach {', '.join(others)} through the private network, whose tunnel works", admit
+            f"{seen}, whose tunnel has just worked", f"{admit}. If they could reach each other before, {port}"
         )
     return Shortfall(
-        f"{host} cannot reach {', '.join(others)} through the private network",
-        f"open {cluster.private_network.port}/udp between their addresses in the inventory, in the firewalls of the "
-        "hosts and of their providers. Of two hosts behind NAT, one needs this port forwarded. If `metalswarm status` "
-        "shows other settings on one of them, run `pulumi up --refresh`",
+        seen,
+        f"{port}. Of two hosts behind NAT, one needs this port forwarded. If `metalswarm status` shows other settings "
+        "on one of them, run `pulumi up --refresh`",
     )

@@ -40,7 +40,7 @@ class Host(OnHost):
 }
 RUN = """
 import sys, pytest
-from metalswarm.settings import feature_names
+from metalswarm.settings.models import feature_names
 
 feature_names.NAMES += ("motd",)
 

@@ -328,7 +328,9 @@ def test_a_host_firewall_behind_a_working_tunnel_is_named_with_its_command(load,
     monkeypatch.setattr(reach, "was_ready", lambda *_: True)
     monkeypatch.setattr(reach, "observe_filter", lambda _: Filter(kind))
     step = reach.find_unreached(ctx, SimpleNamespace(access=ctx.access("a"))).next_step
-    assert (said in step, re.findall(r"\b[ac]\b", step), "51820" in step) == (True, ["c"], False)
+    first, otherwise = step.split(". If they could reach each other before, ")
+    assert (said in first, re.findall(r"\b[ac]\b", first), "51820" in first) == (True, ["c"], False)
+    assert otherwise.startswith("open 51820/udp")
 
 
 @pytest.mark.parametrize(
