@@ -38,7 +38,6 @@ from metalswarm.deployment.steps import Step, Steps
 from metalswarm.deployment.stopped import blames_version, retry_command
 from metalswarm.deployment.turn import Turn
 from metalswarm.deployment.verify import failed_updates
-from metalswarm.docker.api import PASSING_ERRORS
 from metalswarm.errors import Cancelled, ClusterError, MetalError, PlanRefused
 from metalswarm.swarm.health.tasks import find_ailing
 from metalswarm.swarm.managers import Managers, ReachableManagers, any_manager, open_manager
@@ -133,7 +132,7 @@ def _stop_failed_jobs(managers: Managers, releases: Sequence[Release]) -> None:
     failed = {name for release in releases for name, state in release.failures.items() if state.phase is Phase.FAILS}
     if not failed:
         return
-    with suppress(*PASSING_ERRORS), managers() as api:  # the release has failed anyway
+    with suppress(MetalError), managers() as api:  # no error, and no Ctrl-C, may hide why the release has failed
         for entry in services_named(api, failed):
             if is_job(entry) and max_restarts(entry) == math.inf:
                 stop_job(api, entry)
