@@ -19,8 +19,9 @@ from tests.lab.stack import LabStack, fleet_document
 from tests.lab.stand_ins import offer_images
 from tests.unit.docs.markdown import CHECKOUT, Document
 
-# Each task answers with its own name, and stops at once, as nginx does.
-_SERVE = "hostname >/index.html; trap exit TERM; httpd -f -p 80 -h / & wait"
+# Each task answers with its own name. It finishes its open requests before it stops, as the image of nginx does.
+_STOP = "kill $!; while pidof httpd; do sleep 0.2; done; exit"
+_SERVE = f"hostname >/index.html; trap '{_STOP}' TERM; httpd -f -p 80 -h / & wait"
 
 
 def first_stack(lab: Lab, folder: Path, pulumi: Path) -> LabStack:
