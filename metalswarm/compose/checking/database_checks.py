@@ -30,9 +30,8 @@ def check_one_server(services: Iterable[CheckedService]) -> None:
 
 
 def _is_server(service: CheckedService) -> bool:
-    command = [*(service.settings.get("entrypoint") or ()), *(service.settings.get("command") or ())]
     keeps_running = service.replicas > 0 and not service.mode.endswith("-job")
-    return keeps_running and runs_database(service.settings.get("image") or "", command)
+    return keeps_running and runs_database(service.settings)
 
 
 def _own_directory(service: CheckedService) -> str:

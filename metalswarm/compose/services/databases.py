@@ -2,9 +2,10 @@
 
 import posixpath
 import re
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from pathlib import PurePosixPath
+from typing import Any
 
 
 @dataclass(frozen=True)
@@ -60,8 +61,9 @@ def database_of(paths: Collection[str], image: str = "") -> str:
     return next(by_path, "") or next((key for key, one in DATABASES.items() if re.search(one.images, image)), "")
 
 
-def runs_database(image: str, command: Sequence[str]) -> bool:
+def runs_database(service: Mapping[str, Any]) -> bool:
     """Return True if a container runs the server of a database. Such an image also has the clients, which jobs use."""
+    command = [*(service.get("entrypoint") or ()), *(service.get("command") or ())]
     if command and not command[0].startswith("-"):
         return posixpath.basename(command[0]) in _SERVERS
-    return re.split("[:@]", posixpath.basename(image))[0] in _SERVER_IMAGES
+    return re.split("[:@]", posixpath.basename(service.get("image") or ""))[0] in _SERVER_IMAGES

@@ -60,8 +60,7 @@ def find_job(service: Service) -> None:
 def _looks_like_job(service: Service) -> bool:
     """Judge by its restarts. A service without replicas is no job, but waits for a scheduler to scale it."""
     read = service.read
-    is_server = runs_database(read.get("image", ""), [*(read.get("entrypoint") or ()), *(read.get("command") or ())])
-    return _restarts(read) == "none" and service.replicas > 0 and not is_server
+    return _restarts(read) == "none" and service.replicas > 0 and not runs_database(read)
 
 
 def _make_job(service: Service, *, is_awaited: bool) -> None:

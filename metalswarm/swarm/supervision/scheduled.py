@@ -65,6 +65,7 @@ def await_runs_on(ctx: Context, cluster: str, manager: DockerApi, node: str) -> 
 
 def _await_jobs_on(ctx: Context, cluster: str, manager: DockerApi, node: str) -> None:
     """Wait for migrations that an earlier update has left running, and for the commands of `metalswarm run`."""
+    managers = any_manager(ctx, cluster)
 
     def running(api: DockerApi) -> list[Entry]:
         tasks = (task for task in api.tasks(node) if run_of(task["Spec"]) and task["DesiredState"] == "running")
@@ -72,7 +73,7 @@ def _await_jobs_on(ctx: Context, cluster: str, manager: DockerApi, node: str) ->
         return [service for service in api.services() if service["ID"] in busy] if busy else []
 
     def probe() -> bool | Pending:
-        with any_manager(ctx, cluster)() as api:
+        with managers() as api:
             for job in running(api):
                 stop = on_host(api.host, f"docker service rm {job['Spec']['Name']}")
                 return Pending.awaiting(f"job {job['Spec']['Name']} (a drain would stop it; {stop} ends it)")

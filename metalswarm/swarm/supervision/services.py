@@ -216,9 +216,9 @@ class _Watches:
                 continue
             watch.tasks, watch.since = tasks.get(id_, []), changed_at(entries[id_])
             state = self._examine(watch, entries[id_], nodes)
-            if state.phase is Phase.RUNS and is_job(entries[id_]):
-                retire_if_retried(api, entries[id_], watch.tasks)
-            self._note(watch, _unless_idle(watch, entries[id_], state, now) if is_job(entries[id_]) else state, now)
+            if is_job(entries[id_]):
+                state = _follow_job(api, watch, entries[id_], state, now)
+            self._note(watch, state, now)
             self._enforce_time_limit(api, watch, entries[id_], now)
             self._note_activity(watch, entries[id_], nodes)
             watch.awaits_node = joining and is_global(entries[id_]) and not state.wanted
@@ -329,6 +329,15 @@ class _Watches:
 def _running_places(tasks: Sequence[Task]) -> frozenset[tuple[int, str]]:
     """Return the replicas that run. A rolling update changes them, although their number repeats itself."""
     return frozenset(place_of(task) for task in tasks if task.state == task.wanted == "running")
+
+
+def _follow_job(
+    api: DockerApi, watch: _Watch, entry: Mapping[str, Any], state: ServiceState, now: float
+) -> ServiceState:
+    """Keep a completed job from running again, and return the state that counts for the wait."""
+    if state.phase is Phase.RUNS:
+        retire_if_retried(api, entry, watch.tasks)
+    return _unless_idle(watch, entry, state, now)
 
 
 def _unless_idle(watch: _Watch, entry: Mapping[str, Any], state: ServiceState, now: float) -> ServiceState:

@@ -48,7 +48,8 @@ def successor_of(spec: _Spec) -> _Spec:
 
     It counts as failed until Docker has deployed it.
     """
-    spec, template = as_deployed(spec), as_deployed(spec)["TaskTemplate"]
+    spec = as_deployed(spec)
+    template = spec["TaskTemplate"]
     labels = {**(template["ContainerSpec"].get("Labels") or {}), JOB_LABEL: "true"}
     template = {**template, "ContainerSpec": {**template["ContainerSpec"], "Labels": labels}}
     mode = {"Global": {}} if mode_of(spec) == "GlobalJob" else {"Replicated": {"Replicas": completions_of(spec)}}

@@ -238,6 +238,14 @@ def _job_state(entry: Mapping[str, Any], run: Sequence[Task], nodes: Sequence[No
     done = len(complete)
     if done >= wanted:
         return ServiceState(Phase.RUNS, running=wanted, wanted=wanted)
+    return _unfinished_job(entry, left, done, wanted)
+
+
+def _unfinished_job(entry: Mapping[str, Any], left: Sequence[Task], done: int, wanted: int) -> ServiceState:
+    """Return the state of a job that lacks completions.
+
+    :param left: the tasks of its replicas that have not completed.
+    """
     problem, cause = f"{done} of {wanted} tasks completed", cause_of(left, overcome=True)
     # Swarm ends the task of a drained node, and gives up that of a silent one.
     failed = [task for task in left if task.state in ("rejected", "failed") or task.wanted == "shutdown"]
