@@ -57,8 +57,6 @@ class Feature[Spec, Seen](ABC):
     :cvar removable: it is taken off a host that no longer has it in its configuration. Otherwise it stays as it is.
     :cvar needs_bmc: it is read through the BMC.
     :cvar spec_type: the dataclass of its spec; without one, the spec is the value in the configuration.
-    :cvar revision: `revision_of` the scripts and templates that it leaves on a host. A new one starts an update, in
-        which :meth:`plan` must find the difference, and which must restart none of the user's services.
     :cvar first_revision: for the preview, the new effects on a host whose scripts are from release 0.4 or earlier.
     """
 
@@ -70,8 +68,16 @@ class Feature[Spec, Seen](ABC):
     is_removed_last: ClassVar[bool] = False
     needs_bmc: ClassVar[bool] = False
     spec_type: ClassVar[type | None] = None
-    revision: ClassVar[str] = ""
     first_revision: ClassVar[str] = ""
+
+    @property
+    def revision(self) -> str:
+        """`revision_of` the scripts and templates that it leaves on a host.
+
+        A new revision starts an update, in which :meth:`plan` must find the difference, and which must restart none of
+        the user's services.
+        """
+        return ""
 
     def spec(self, fleet: Fleet, host: str) -> Spec | None:
         """Return what the configuration wants for a host."""

@@ -54,14 +54,14 @@ def compare_features(
 
 def is_outdated(feature: Feature[Any, Any], olds: Mapping[str, Any], news: Mapping[str, Any]) -> bool:
     """Return True if a host keeps a feature, but has the scripts of another release."""
-    if not feature.revision or olds.get(REVISIONS, {}).get(feature.name) == feature.revision:
+    if feature.stored(olds) is None or feature.stored(news) is None:
         return False
-    return feature.stored(olds) is not None and feature.stored(news) is not None
+    return feature.revision not in ("", olds.get(REVISIONS, {}).get(feature.name))
 
 
 def revision_outputs(resource: str, news: Mapping[str, Any]) -> dict[str, Any]:
     """Return the outputs of a resource whose features have all been applied."""
-    applied = (feature for feature in features_of(resource) if feature.revision and feature.stored(news) is not None)
+    applied = (feature for feature in features_of(resource) if feature.stored(news) is not None and feature.revision)
     revisions = {feature.name: feature.revision for feature in applied}
     return {REVISIONS: revisions} if revisions else {}
 

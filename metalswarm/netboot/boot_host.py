@@ -16,7 +16,7 @@ from metalswarm.context import Context
 from metalswarm.errors import SILENT, HostError, HostFault
 from metalswarm.host.job import Job, run_job, run_local_job
 from metalswarm.host.service import ensure_active, ensure_unit, remove_unit
-from metalswarm.netboot.archive import boot_program
+from metalswarm.netboot.archive import BOOT_PROGRAM
 from metalswarm.netboot.server.dnsmasq import find_address
 from metalswarm.netboot.task import PORT
 from metalswarm.paths import path_exists
@@ -181,7 +181,7 @@ def _prepare(ctx: Context, boot: BootSpec, images: Iterable[System]) -> None:
         )
     if ssh is not None and boot.interface != LOOPBACK:
         _refuse_other_stack(ctx, ssh, boot)
-    program, settings = boot_program(), json.dumps(encode(boot)).encode()
+    program, settings = BOOT_PROGRAM.archive, json.dumps(encode(boot)).encode()
     wanted = json.dumps([encode(image) for image in images]).encode()
     _put(ssh, f"{folder}/boot.pyz", program)
     _put(ssh, f"{folder}/images.json", wanted)

@@ -22,7 +22,7 @@ import pytest
 from lab.machine.cloud_image import ensure_cloud_image
 from lab.spec import LabSpec
 from metalswarm.host.marker import read_marker
-from metalswarm.netboot.archive import boot_program
+from metalswarm.netboot.archive import BOOT_PROGRAM
 from metalswarm.netboot.kexec import ram_system
 from metalswarm.netboot.server.image import DiskImage, read_image
 from metalswarm.netboot.server.machine import parse_machine
@@ -108,7 +108,7 @@ def boot_host(tmp_path_factory: pytest.TempPathFactory) -> BootHost:
     work = tmp_path_factory.mktemp("boot")
     disk = make_image(work)
     system = System(disk.as_uri(), f"sha256:{hashlib.sha256(disk.read_bytes()).hexdigest()}")
-    (work / "boot.pyz").write_bytes(boot_program())
+    (work / "boot.pyz").write_bytes(BOOT_PROGRAM.archive)
     (work / "images.json").write_text(json.dumps([encode(system)]))
     run(HOST_PYTHON, "-I", work / "boot.pyz", "prepare", work / "host", work / "images.json")
     run("apt-get", "-qq", "-oDPkg::Lock::Timeout=300", "install", "--yes", "--no-install-recommends", "xfsprogs")

@@ -1,23 +1,25 @@
-"""Modules that are copied to hosts are checked and formatted for the Python of Debian 12."""
+"""Modules that are copied to hosts are checked and formatted for the older Python there."""
 
-import io
+import ast
 import subprocess
 import sys
-import zipfile
 
-from metalswarm.features.https.files import PROGRAM as HTTPS
+import pytest
+
+from metalswarm.features.https.files import PYTHON as HTTPS
 from metalswarm.features.notify.plan import PROGRAM as NOTIFY
 from metalswarm.features.schedules.plan import PROGRAM as SCHEDULES
-from metalswarm.netboot.archive import boot_program
+from metalswarm.host.python_program import PythonProgram
+from metalswarm.netboot.archive import BOOT_PROGRAM
+from tests.host_python import HOST_PYTHON
 from tools.cache import ROOT
 
+ON_MEMBERS = (HTTPS, NOTIFY.python, SCHEDULES.python)
+SENT_AS_TEXT = ("metalswarm.ssh.udp_relay", "metalswarm.features.notify.webhook")
 
-def modules_on_hosts():
-    installed = [*HTTPS, *NOTIFY.sources, *SCHEDULES.sources]
-    names = {path[path.rindex("/metalswarm/") + 1 :] for path in installed if not path.endswith("/__main__.py")}
-    # The archive has its own version of these two.
-    names |= {*zipfile.ZipFile(io.BytesIO(boot_program())).namelist()} - {"__main__.py", "metalswarm/__init__.py"}
-    return {name for name in names if name.endswith(".py")} | {"metalswarm/ssh/udp_relay.py"}
+
+def modules_of(*programs):
+    return {name: text for program in programs for name, text in program.sources.items() if name[-3:] == ".py" and text}
 
 
 def test_ruff_refuses_newer_syntax_in_every_module_that_runs_on_a_host():
@@ -25,5 +27,23 @@ def test_ruff_refuses_newer_syntax_in_every_module_that_runs_on_a_host():
         command = [sys.executable, "-m", "ruff", "check", "--select=E9", f"--stdin-filename={name}", "-"]
         return not subprocess.run(command, cwd=ROOT, input=b"type Port = int\n", capture_output=True).returncode
 
+    modules = modules_of(*ON_MEMBERS, BOOT_PROGRAM, *map(PythonProgram, SENT_AS_TEXT))
     assert accepts_newer_syntax("metalswarm/wait.py")
-    assert [name for name in sorted(modules_on_hosts()) if accepts_newer_syntax(name)] == []
+    assert [name for name in sorted(modules) if accepts_newer_syntax(name)] == []
+
+
+def test_the_programs_on_members_have_the_syntax_of_the_oldest_python_there():
+    for path, text in modules_of(*ON_MEMBERS).items():
+        ast.parse(text, path, feature_version=(3, 9))
+
+
+@pytest.mark.parametrize("program", [*ON_MEMBERS, BOOT_PROGRAM], ids=lambda program: program.module)
+def test_an_archive_needs_only_the_standard_library(tmp_path, program):
+    (archive := tmp_path / "program.zip").write_bytes(program.archive)
+    code = f"import sys; sys.path.insert(0, sys.argv[1]); from {program.module} import main"
+    subprocess.run([HOST_PYTHON, "-IS", "-c", code, archive], check=True)
+
+
+@pytest.mark.parametrize("module", SENT_AS_TEXT)
+def test_a_module_that_is_sent_as_text_imports_no_other(module):
+    assert len(modules_of(PythonProgram(module))) == 1

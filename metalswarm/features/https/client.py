@@ -8,7 +8,7 @@ from metalswarm.consul.binary import choose_artifact
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault
 from metalswarm.features.https.credentials import read_variables, secret_key
-from metalswarm.features.https.files import HOME, LEGO_FOLDER, PROGRAM, SETTINGS
+from metalswarm.features.https.files import LEGO_FOLDER, PYTHON, SETTINGS
 from metalswarm.features.https.program.rehearsal import BAD_CREDENTIALS, NO_PROVIDER, Verdict
 from metalswarm.features.https.program.settings import Settings
 from metalswarm.features.https.spec import HttpsRole
@@ -112,6 +112,6 @@ def _download(ctx: Context, ssh: Ssh, role: HttpsRole) -> None:
 def _rehearse(ssh: Ssh, settings: Settings, variables: dict[str, str]) -> Verdict:
     """Run a copy of the program, because the installed one may be missing, or in use with other settings."""
     home = f"/run/metalswarm-https-{secrets.token_hex(4)}"
-    texts = {**PROGRAM, SETTINGS: json.dumps(asdict(replace(settings, home=home)))}
-    ssh.write_all([File(path.replace(HOME, home, 1), text, 0o600) for path, text in texts.items()])
+    contents = {**PYTHON.files_in(home), f"{home}/settings.json": json.dumps(asdict(replace(settings, home=home)))}
+    ssh.write_all([File(path, content, 0o600) for path, content in contents.items()])
     return Verdict(**json.loads(ssh.script(_REHEARSE, home, stdin=json.dumps(variables), timeout=180).stdout))

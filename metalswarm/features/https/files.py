@@ -3,7 +3,7 @@
 import json
 
 from metalswarm.compose.syntax.names import PROXY_DIRECTORY
-from metalswarm.features.timers.files import ENGINE_MODULES, program_files
+from metalswarm.host.python_program import PythonProgram
 from metalswarm.host.script import HostScript
 
 HOME = "/var/lib/metalswarm-https"
@@ -14,15 +14,7 @@ COMMAND = HostScript(
     f'#!/bin/sh\nexec python3 -IS {HOME} "$@"\n',
     installed="/usr/local/sbin/metalswarm-https",
 )
-_MODULES = (
-    *("acme", "consul", "inspection", "lego", "main", "orders", "plan"),
-    *("proxy", "rehearsal", "revocation", "routes", "settings", "store", "swarm"),
-)
-PROGRAM = program_files(
-    HOME,
-    (*ENGINE_MODULES, "masking", *(f"features/https/program/{name}" for name in _MODULES)),
-    main="features.https.program.main",
-)
+PYTHON = PythonProgram("metalswarm.features.https.program.main")
 _API_ROUTER = {"rule": "PathPrefix(`/api`)", "entryPoints": ["metalswarm"], "service": "api@internal"}
 PROXY_FILES = {f"{PROXY_DIRECTORY}/api.yml": json.dumps({"http": {"routers": {"metalswarm-api": _API_ROUTER}}})}
 """The route to Traefik's API. Its entry point listens only on the loopback address of the proxy's container."""

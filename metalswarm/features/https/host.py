@@ -12,7 +12,7 @@ from metalswarm.features.contract import OnHost
 from metalswarm.features.demotion import postpone_until_demotion
 from metalswarm.features.https.client import lego_path, missing_programs, provide_lego, remove_other_downloads
 from metalswarm.features.https.credentials import read_variables, with_method
-from metalswarm.features.https.files import COMMAND, HOME, PROGRAM, PROXY_FILES, SETTINGS, UNITS
+from metalswarm.features.https.files import COMMAND, HOME, PROXY_FILES, PYTHON, SETTINGS, UNITS
 from metalswarm.features.https.managers import usable_managers
 from metalswarm.features.https.plan import FEATURE
 from metalswarm.features.https.program.settings import DNS_VARIABLES, Settings
@@ -20,6 +20,7 @@ from metalswarm.features.https.spec import HttpsRole
 from metalswarm.features.timers.host import install_timers, read_timer
 from metalswarm.features.timers.plan import TimerState
 from metalswarm.host.connection import connect
+from metalswarm.host.python_program import unpacked_modules
 from metalswarm.host.script import HostScript
 from metalswarm.host.service import remove_unit
 from metalswarm.parallel import in_parallel
@@ -102,6 +103,7 @@ class Host(OnHost[HttpsRole, TimerState]):
         modes = {COMMAND.installed: 0o755}
         files = [File(path, text, modes.get(path, 0o600)) for path, text in self._files(role).items()]
         install_timers(ssh, UNITS, files, self._deadline(), restarted=True)
+        ssh.run(["rm", "-rf", "--", unpacked_modules(HOME)])
         remove_other_downloads(ssh, role)
 
     def _remove(self) -> None:
@@ -119,14 +121,14 @@ class Host(OnHost[HttpsRole, TimerState]):
             self.ssh.script(_EMPTY_PROXY)
         self.ssh.remove(COMMAND.installed)
 
-    def _files(self, role: HttpsRole) -> dict[str, str]:
+    def _files(self, role: HttpsRole) -> dict[str, bytes | str]:
         return {
             COMMAND.installed: COMMAND.text,
             # The credentials come first, because a release begins as soon as it finds the new settings.
             f"{HOME}/{DNS_VARIABLES}": json.dumps(read_variables(role, self.ctx.credentials)),
             SETTINGS: render_settings(role, self.ctx.credentials),
             f"{HOME}/key": derive(self.ctx.credentials.seed(role.seed_number), role.cluster, "https").hex(),
-            **PROGRAM,
+            **PYTHON.files_in(HOME),
             **PROXY_FILES,
         }
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 from urllib.parse import urlsplit
 
 from metalswarm.actions import Line
-from metalswarm.features.https.files import COMMAND, PROGRAM, PROXY_FILES, UNITS
+from metalswarm.features.https.files import COMMAND, PROXY_FILES, PYTHON, UNITS
 from metalswarm.features.https.spec import NAME, HttpsRole
 from metalswarm.features.timers.plan import TimerFeature
 from metalswarm.host.script import revision_of
@@ -15,7 +15,10 @@ class Https(TimerFeature[HttpsRole]):
     name = NAME
     noun = "certificate service"
     spec_type = HttpsRole
-    revision = revision_of(COMMAND.text, *PROGRAM.values(), *PROXY_FILES.values(), *UNITS.values())
+
+    @property
+    def revision(self) -> str:
+        return revision_of(COMMAND.text, PYTHON.digest, *PROXY_FILES.values(), *UNITS.values())
 
     def describe(self, old: HttpsRole | None, new: HttpsRole | None, *, first: bool) -> Line:
         if new is None:

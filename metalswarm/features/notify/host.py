@@ -17,7 +17,7 @@ _FORGET = 'systemctl -q is-active docker.service && timeout 30 docker -H unix://
 class Host(TimerOnHost[NotifySpec]):
     program = PROGRAM
 
-    def files(self) -> Mapping[str, str]:
+    def files(self) -> Mapping[str, bytes | str]:
         if (spec := self.spec) is None:
             return {**PROGRAM.sources, SETTINGS: ""}
         settings = Settings(spec.cluster, self.host, spec.manager, *read_urls(spec, self.ctx.credentials))

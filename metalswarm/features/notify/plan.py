@@ -7,18 +7,16 @@ from metalswarm.features.notify.spec import NAME, NotifySpec
 from metalswarm.features.timers.files import TimerProgram
 from metalswarm.features.timers.plan import TimerFeature
 
-PROGRAM = TimerProgram(
-    NAME,
-    "Post the faults of the cluster to its webhook",
-    ("alerts", "certificates", "conditions", "faults", "routes", "webhook"),
-    ("cluster/job", "cluster/statement", "masking", "pki/renewal"),
-)
+PROGRAM = TimerProgram(NAME, "Post the faults of the cluster to its webhook")
 
 
 class Notify(TimerFeature[NotifySpec]):
     name = NAME
     spec_type = NotifySpec
-    revision = PROGRAM.revision
+
+    @property
+    def revision(self) -> str:
+        return PROGRAM.revision
 
     def describe(self, old: NotifySpec | None, new: NotifySpec | None, *, first: bool) -> Line:
         if new is None:

@@ -9,7 +9,10 @@ PROGRAM = TimerProgram("schedules", "Start the scheduled jobs of the swarm")
 
 class Schedules(TimerFeature[bool]):
     name = PROGRAM.feature
-    revision = PROGRAM.revision
+
+    @property
+    def revision(self) -> str:
+        return PROGRAM.revision
 
     def describe(self, old: bool | None, new: bool | None, *, first: bool) -> Line:
         if new:

@@ -1,14 +1,11 @@
 """The files of a timer's program on a host."""
 
-from collections.abc import Iterable
 from dataclasses import dataclass
 from functools import cached_property
-from importlib.resources import files
 
+from metalswarm.host.python_program import PythonProgram
 from metalswarm.host.script import revision_of
 
-ENGINE_MODULES = ("cluster/timer_records", "features/timers/engine")
-_SHARED = ("cluster/cron", "cluster/scheduled_job", *ENGINE_MODULES)
 _SERVICE = """\
 [Unit]
 Description={description}
@@ -39,16 +36,10 @@ WantedBy=timers.target
 
 @dataclass(frozen=True)
 class TimerProgram:
-    """The function `main` in `tick.py` of a feature, with the modules that it imports.
-
-    :ivar modules: further ones of that feature.
-    :ivar others: modules of other packages, by their path.
-    """
+    """The function `main` in `tick.py` of a feature, with the modules that it imports."""
 
     feature: str
     description: str
-    modules: tuple[str, ...] = ()
-    others: tuple[str, ...] = ()
 
     @property
     def unit(self) -> str:
@@ -64,20 +55,14 @@ class TimerProgram:
         return {f"{self.unit}.timer": _TIMER.format(**values), f"{self.unit}.service": _SERVICE.format(**values)}
 
     @cached_property
-    def sources(self) -> dict[str, str]:
-        """Texts by their paths on a host."""
-        own = (f"features/{self.feature}/{module}" for module in ("tick", *self.modules))
-        names = (*_SHARED, *self.others, *own)
-        return program_files(self.folder, names, main=f"features.{self.feature}.tick")
+    def python(self) -> PythonProgram:
+        return PythonProgram(f"metalswarm.features.{self.feature}.tick")
+
+    @property
+    def sources(self) -> dict[str, bytes | str]:
+        """Contents by their paths on a host."""
+        return self.python.files_in(self.folder)
 
     @property
     def revision(self) -> str:
-        return revision_of(*self.sources.values(), *self.units.values())
-
-
-def program_files(folder: str, modules: Iterable[str], *, main: str) -> dict[str, str]:
-    """Return the texts, by path, with which `python3 -IS FOLDER` calls the function `main` of that module."""
-    package = files("metalswarm")
-    texts = {f"metalswarm/{name}.py": package.joinpath(f"{name}.py").read_text("utf-8") for name in modules}
-    texts["__main__.py"] = f"from metalswarm.{main} import main\n\nmain()\n"
-    return {f"{folder}/{path}": text for path, text in texts.items()}
+        return revision_of(self.python.digest, *self.units.values())

@@ -12,6 +12,7 @@ from metalswarm.features.timers.files import TimerProgram
 from metalswarm.features.timers.plan import TimerState
 from metalswarm.host.connection import connect_quietly
 from metalswarm.host.package_managers import packages_of
+from metalswarm.host.python_program import unpacked_modules
 from metalswarm.host.service import UNIT_FOLDER, ensure_active, ensure_units, observe_unit, observe_units, remove_unit
 from metalswarm.parallel import in_parallel
 from metalswarm.ssh.session import File, Ssh
@@ -22,7 +23,7 @@ from metalswarm.wait import Deadline
 class TimerOnHost[Spec](OnHost[Spec, TimerState]):
     program: ClassVar[TimerProgram]
 
-    def files(self) -> Mapping[str, str]:
+    def files(self) -> Mapping[str, bytes | str]:
         return self.program.sources
 
     def observe(self) -> TimerState:
@@ -51,6 +52,7 @@ class TimerOnHost[Spec](OnHost[Spec, TimerState]):
         if self.spec:
             files = [File(path, text, 0o600) for path, text in self.files().items()]
             install_timers(ssh, program.units, files, deadline)
+            ssh.run(["rm", "-rf", "--", unpacked_modules(program.folder)])
         else:
             remove_unit(ssh, *program.units, deadline=deadline)
             ssh.run(["rm", "-rf", "--", program.folder])
@@ -70,12 +72,12 @@ def install_timers(
         ensure_active(ssh, timer, deadline=deadline, restarted=restarted)
 
 
-def read_timer(ssh: Ssh, units: Mapping[str, str], files: Mapping[str, str]) -> TimerState:
+def read_timer(ssh: Ssh, units: Mapping[str, str], files: Mapping[str, bytes | str]) -> TimerState:
     wanted = {**files, **{f"{UNIT_FOLDER}/{name}": text for name, text in units.items()}}
     contents = ssh.read_all(*wanted)
     if not any(contents):
         return TimerState.MISSING
-    if contents != [text.encode() for text in wanted.values()]:
+    if contents != [text.encode() if isinstance(text, str) else text for text in wanted.values()]:
         return TimerState.OTHER_FILES
     timers = observe_units(ssh, *_timers(units)).values()
     return TimerState.RUNNING if all(timer.up and timer.enabled for timer in timers) else TimerState.STOPPED

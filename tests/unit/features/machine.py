@@ -10,6 +10,7 @@ import re
 import subprocess
 from contextlib import nullcontext
 from functools import partial
+from pathlib import Path
 from types import SimpleNamespace
 
 import asyncssh
@@ -72,7 +73,8 @@ class Machine:
             self.write(path, text)
 
     def snapshot(self):
-        files = {str(path.relative_to(self.root)): path.read_text() for path in self.root.rglob("*") if path.is_file()}
+        paths = filter(Path.is_file, self.root.rglob("*"))
+        files = {str(path.relative_to(self.root)): path.read_text(errors="surrogateescape") for path in paths}
         return files | {"bios": dict(self.bios), "pending": dict(self.pending)}
 
     def connect(self, access, **_):
@@ -91,7 +93,7 @@ class Machine:
 
     def write(self, path, content, **_):
         (self.root / path[1:]).parent.mkdir(parents=True, exist_ok=True)
-        (self.root / path[1:]).write_text(content)
+        (self.root / path[1:]).write_bytes(content.encode() if isinstance(content, str) else content)
 
     def write_all(self, files):
         for file in files:

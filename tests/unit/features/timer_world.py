@@ -1,10 +1,13 @@
 """A manager's Docker socket and files for the real programs of the timers. Tests play the part of the nodes."""
 
+import io
 import json
 import os
+import re
 import subprocess
 import tempfile
 import threading
+import zipfile
 from datetime import UTC, datetime
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path
@@ -15,6 +18,7 @@ import pytest
 from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL, jobs_in
 from metalswarm.cluster.timer_records import ENDED
 from metalswarm.features.timers.engine import Engine
+from metalswarm.host.python_program import pack
 from tests.host_python import HOST_PYTHON
 
 MIDNIGHT = int(datetime(2026, 1, 1, tzinfo=UTC).timestamp())
@@ -54,12 +58,20 @@ class World:
 
     def run_installed(self, program):
         """Run the files that a host gets with the command of their unit, and return the output."""
-        for path, text in program.sources.items():
-            self.write(path, text.replace('"/run/', f'"{self.root}/run/').replace('"/var/', f'"{self.root}/var/'))
+        for path, content in program.sources.items():
+            if isinstance(content, str):
+                self.write(path, content)
+            else:
+                self.write(path, "").write_bytes(self._with_own_root(content))
         flags, folder = program.units[f"{program.unit}.service"].split("python3 ")[1].split()[:2]
         done = subprocess.run([HOST_PYTHON, flags, f"{self.root}{folder}"], capture_output=True, text=True)
         assert (done.returncode, done.stderr) == (0, "")
         return done.stdout
+
+    def _with_own_root(self, content):
+        archive = zipfile.ZipFile(io.BytesIO(content))
+        texts = {name: archive.read(name).decode() for name in archive.namelist()}
+        return pack({name: re.sub('"(?=/(run|var)/)', f'"{self.root}', text) for name, text in texts.items()})
 
     def deploy(self, name, schedule="", *, replicas=0, **template):
         if schedule:

@@ -13,7 +13,7 @@ from select import select
 
 import pytest
 
-from metalswarm.netboot.archive import boot_program
+from metalswarm.netboot.archive import BOOT_PROGRAM
 from metalswarm.netboot.server.dhcp import DhcpRequest, Sender
 from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.sections.installation import BootSpec, Dhcp
@@ -81,7 +81,7 @@ class Network:
         (self.folder / "logs").mkdir(parents=True)
         (self.folder.parent / "loaders").mkdir()
         (self.folder / "known").write_text(f"{MAC},set:metalswarm,10.99.0.11\n")
-        (self.folder / "boot.pyz").write_bytes(boot_program())
+        (self.folder / "boot.pyz").write_bytes(BOOT_PROGRAM.archive)
         (self.folder / "service.json").write_text(json.dumps(encode(BootSpec("eno2", None, dhcp, "10.99.0.0/24"))))
         program = ["env", f"NOTIFY_SOCKET={self.folder.parent}/notify", HOST_PYTHON, "-I", f"{self.folder}/boot.pyz"]
         return self.start(*program, "serve", str(self.folder), "--until-eof")

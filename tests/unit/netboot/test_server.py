@@ -19,7 +19,7 @@ import pytest
 
 from metalswarm.context import Context
 from metalswarm.netboot import armed, boot_host
-from metalswarm.netboot.archive import boot_program
+from metalswarm.netboot.archive import BOOT_PROGRAM
 from metalswarm.netboot.armed import _ARM
 from metalswarm.netboot.server import service
 from metalswarm.netboot.server.answers import prove
@@ -44,7 +44,7 @@ HARDWARE = "serial=S1\nmac=eth0 52:54:00:00:00:01\ndisk=vda|20971520|1|"
 
 def test_the_program_runs_without_any_package(tmp_path: Path) -> None:
     program = tmp_path / "boot.pyz"
-    program.write_bytes(boot_program())
+    program.write_bytes(BOOT_PROGRAM.archive)
     done = subprocess.run([HOST_PYTHON, "-I", "-S", program, "serve", "--help"], capture_output=True, text=True)
     assert "--until-eof" in done.stdout, done.stderr
 

@@ -22,10 +22,10 @@ from metalswarm.compose.generated.proxy import proxy_service
 from metalswarm.compose.services.routes import NETWORK, with_routes
 from metalswarm.compose.source import Source
 from metalswarm.consul.register import render_swarm_policy
-from metalswarm.features.https.files import HOME, PROGRAM, PROXY_FILES
+from metalswarm.features.https.files import HOME, PROXY_FILES, PYTHON
 from metalswarm.features.https.host import settings_of
 from metalswarm.features.https.program.plan import DomainReport
-from metalswarm.features.https.program.store import Store, write_file
+from metalswarm.features.https.program.store import Store
 from metalswarm.features.https.spec import HttpsRole
 from metalswarm.features.notify.tick import CERTIFICATE_FAULTS
 from metalswarm.settings.sections.https import HttpsSpec
@@ -168,8 +168,9 @@ class Manager:
             consul_ca=str(cluster.folder / "consul.pem"),
             docker_socket=str(cluster.folder / "docker.sock"),
         )
-        for path, text in PROGRAM.items():
-            write_file(self.home / Path(path).relative_to(HOME), text)
+        self.home.mkdir(parents=True, exist_ok=True)
+        for path, content in PYTHON.files_in(str(self.home)).items():
+            Path(path).write_bytes(content.encode() if isinstance(content, str) else content)
         (self.home / "token").write_text(f"X-Consul-Token: {cluster.token(https=True)}\n")
         self._command = [HOST_PYTHON, "-IS", str(self.home)]
         self.timer, self._proxy = cluster.enter_context(ExitStack()), cluster.enter_context(ExitStack())
