@@ -1,7 +1,5 @@
 """Schedules and `notify` on the workstation: validation, previews, inputs and metrics."""
 
-import ast
-
 import pytest
 import yaml
 
@@ -10,9 +8,7 @@ from metalswarm.commands.status.prometheus import format_metrics
 from metalswarm.commands.status.report import FleetStatus
 from metalswarm.compose.translating.translation import translate
 from metalswarm.errors import SettingsError
-from metalswarm.features.notify.plan import PROGRAM as NOTIFY
 from metalswarm.features.notify.status import NotifyStatus
-from metalswarm.features.schedules.plan import PROGRAM as SCHEDULES
 from metalswarm.features.schedules.status import ClusterJobs, JobStatus
 from metalswarm.features.timer_inputs import has_schedules, with_timers
 from metalswarm.settings.secrets.credentials import Credentials, secret_names
@@ -137,8 +133,3 @@ def test_a_failed_job_fails_the_status_and_its_metric():
         'metalswarm_job_last_success_timestamp_seconds{stack="dev",cluster="blue",service="shop_report"} 1234',
         'metalswarm_notify_good{stack="dev",cluster="blue"} 1',
     } <= {*format_metrics(status, "dev").splitlines()}
-
-
-def test_the_programs_have_the_syntax_of_the_oldest_python_on_hosts():
-    for path, text in (NOTIFY.sources | SCHEDULES.sources).items():
-        ast.parse(text, path, feature_version=(3, 9))

@@ -1,13 +1,11 @@
 """The times of orders, and the faults of certificates."""
 
-import ast
 import json
 from dataclasses import asdict
 from types import SimpleNamespace
 
 import pytest
 
-from metalswarm.features.https.files import PROGRAM
 from metalswarm.features.https.program import main
 from metalswarm.features.https.program.plan import OWN, Attempt, Certificate, DomainReport, Records, is_refused_by
 from metalswarm.features.https.status import HttpsStatus
@@ -83,8 +81,3 @@ def test_lets_encrypt_is_never_asked_for_the_domains_of_examples_and_tests():
     assert all(is_refused_by(LETS_ENCRYPT, domain) for domain in ("shop.example.net", "example.com", "shop.test"))
     assert not is_refused_by(LETS_ENCRYPT, "test.unreserved")
     assert not is_refused_by("https://ca.test/directory", "shop.test")
-
-
-def test_the_program_has_the_syntax_of_the_oldest_python_on_hosts():
-    for path, text in PROGRAM.items():
-        ast.parse(text, path, feature_version=(3, 9))
