@@ -21,7 +21,12 @@ from tests.lab.labs import small_lab, ssh
 from tests.lab.three_servers import DOMAIN, Reader, guide_reader
 from tests.waiting import wait_for
 
-pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
+pytestmark = [
+    pytest.mark.lab,
+    pytest.mark.engine,
+    pytest.mark.full,
+    pytest.mark.job("own_kernel"),
+]
 COVERS = (
     "docs/rented-servers.md",
     "lab/router.py",
@@ -37,19 +42,13 @@ DIGEST = hashlib.sha256((f"{MARK}\n".encode() * (SIZE // len(MARK)))[:SIZE]).hex
 WEB = "$(docker ps -qf name=site_web)"
 
 
-@pytest.fixture(
-    scope="module", params=[pytest.param(kind, marks=pytest.mark.job(kind)) for kind in ("ordinary", "own_kernel")]
-)
-def reader(
-    request: pytest.FixtureRequest, pulumi_bin: Path, tmp_path_factory: pytest.TempPathFactory
-) -> Iterator[Reader]:
-    """Ordinary hosts have wireguard-go and ports in host mode. The others have Linux's WireGuard and ingress ports."""
-    own_kernel = request.param == "own_kernel"
+@pytest.fixture(scope="module")
+def reader(pulumi_bin: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Reader]:
+    """The hosts have Linux's WireGuard and ingress ports, like rented servers."""
     with pytest.MonkeyPatch.context() as patch:
-        if own_kernel:
-            patch.setenv("METALSWARM_LAB_KERNEL", str(ensure_program("kernel")))
+        patch.setenv("METALSWARM_LAB_KERNEL", str(ensure_program("kernel")))
         with (
-            small_lab(hosts=4, routed=True, own_kernel=own_kernel) as lab,
+            small_lab(hosts=4, routed=True, own_kernel=True) as lab,
             guide_reader(lab, pulumi_bin, tmp_path_factory.mktemp("reader")) as reader,
         ):
             yield reader
@@ -80,10 +79,9 @@ def test_a_stranger_reaches_only_ssh_and_the_published_ports(reader: Reader) -> 
 def test_large_files_pass_between_containers(reader: Reader, capture: Capture) -> None:
     deploy(reader)
     assert_transfers(reader, capture, [("n1", "n3"), ("n3", "n2")])
-    if reader.lab.spec.own_kernel:
-        # Requests in a row reach one task each.
-        for _ in FIRST:
-            assert hashlib.sha256(download(reader, "n1", "/large")).hexdigest() == DIGEST
+    # Requests in a row reach one task each.
+    for _ in FIRST:
+        assert hashlib.sha256(download(reader, "n1", "/large")).hexdigest() == DIGEST
 
 
 def test_the_cluster_survives_a_reboot(reader: Reader) -> None:
@@ -194,8 +192,7 @@ def assert_served(reader: Reader, hosts: Sequence[str]) -> None:
     assert reader.in_dns == [host for host in hosts if host != "n3"]
     for host in reader.in_dns:
         assert_answers(f"HTTPS at {host}", lambda host=host: by_https(host), everywhere)
-        behind_port = everywhere if spec.own_kernel else tasks(reader, [host])
-        assert_answers(f"port 8080 of {host}", lambda host=host: download(reader, host).decode(), behind_port)
+        assert_answers(f"port 8080 of {host}", lambda host=host: download(reader, host).decode(), everywhere)
 
 
 def assert_closed(reader: Reader, hosts: Sequence[str]) -> None:

@@ -118,15 +118,8 @@ class Reader:
         file.write_text(apply(text, diff))
 
     def _write_site(self, block: Block) -> None:
-        text, compose = block.text, yaml.safe_load(block.text)
-        web = compose["services"]["web"]
-        offer_web_server(self.lab.spec, web["image"])
-        if not self.lab.spec.own_kernel:  # this machine's kernel may lack IPVS
-            pairs = (map(int, port.split(":")) for port in web["ports"])
-            web["ports"] = [{"published": outer, "target": inner, "mode": "host"} for outer, inner in pairs]
-            web["deploy"]["endpoint_mode"] = "dnsrr"
-            text = json.dumps(compose)
-        (self.folder / block.text.split()[1]).write_text(text)
+        offer_web_server(self.lab.spec, yaml.safe_load(block.text)["services"]["web"]["image"])
+        (self.folder / block.text.split()[1]).write_text(block.text)
 
     def _set_records(self, block: Block) -> None:
         addresses = re.findall(rf"^{DOMAIN}\. \d+ A (\S+)$", block.text, re.MULTILINE)
