@@ -125,10 +125,6 @@ def prepare_help(command: Any, path: str) -> None:
     :param path: its name, without `metalswarm`.
     """
     command.rich_markup_mode = None
-    for parameter in command.params:
-        # Typer adds these to every command. They are for the whole program, but earlier releases offered them here.
-        if parameter.name in ("install_completion", "show_completion"):
-            parameter.hidden = True
     examples = [f"metalswarm {example}" for example in EXAMPLES if f"{example} ".startswith(f"{path} ")][:2]
     # A paragraph that begins with a backspace is not wrapped.
     command.epilog = "\n".join(

@@ -18,6 +18,8 @@ from metalswarm.logs.debug_log import start_debug_log
 from metalswarm.project.checkout import CHECKOUT
 
 _OF_THE_CHECKOUT = ("demo", "lab")
+_OF_THE_PROGRAM = ("install_completion", "show_completion")
+"""Options that Typer adds to every `app`, although they concern the whole program."""
 
 
 def _commands() -> list[str]:
@@ -38,6 +40,7 @@ class _Lazy(TyperGroup):
             return None
         command = typer.main.get_command(import_module(f"metalswarm.cli.{cmd_name}").app)
         command.name = cmd_name
+        command.params = [parameter for parameter in command.params if parameter.name not in _OF_THE_PROGRAM]
         prepare_help(command, cmd_name)
         return command
 

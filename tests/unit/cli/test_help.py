@@ -35,6 +35,11 @@ def test_a_subcommand_shows_an_example_and_no_noise(name: str) -> None:
     assert "<bool>" not in text
 
 
+def test_only_the_program_itself_offers_shell_completion() -> None:
+    options = {"--install-completion", "--show-completion"}
+    assert {name: flags & options for name, flags in commands_of(ROOT) if flags & options} == {"metalswarm": options}
+
+
 @pytest.mark.parametrize("example", EXAMPLES)
 def test_the_arguments_of_an_example_are_accepted(example: str, tmp_path, monkeypatch) -> None:
     monkeypatch.chdir(tmp_path)
