@@ -43,12 +43,13 @@ test-lab:  ## tests on virtual servers of one directory: make test-lab FOLDER=me
 test-histories: venv  ## 10,000 random histories of a simulated cluster; SEED=10000 takes the next ones
 	@$(VENV)/python -m tests.simulator --histories 10000 --seed $(or $(SEED),0) --jobs 2
 
-# These released scripts are copied to hosts, where even a new comment is a change. Add none.
-UNCHECKED_SCRIPTS := features/floating/floating features/network/trial \
-	$(addprefix netboot/ram/,build drivers init) \
-	$(addprefix netboot/server/,boot_order common end entries inspect install installer layout) \
-	$(addprefix netboot/server/,metalswarm-disks others packages seed)
-SCRIPTS = $(filter-out $(UNCHECKED_SCRIPTS:%=metalswarm/%.sh),$(shell find metalswarm components providers -name '*.sh'))
+# The floating address has a digest of this script in the state, so even a new comment would update each of its hosts.
+# It reads its variables from a file on the host (SC1091, SC2154), splits lists of ports and fields into words
+# (SC2046, SC2086), and quotes a command for another shell (SC2016).
+FLOATING := metalswarm/features/floating/floating.sh
+# It has no shebang, and reads lists of links by word (SC2013).
+NETWORK_TRIAL := metalswarm/features/network/trial.sh
+SCRIPTS = $(filter-out $(FLOATING) $(NETWORK_TRIAL),$(shell find metalswarm components providers -name '*.sh'))
 
 lint: venv  ## format, lint, types, complexity, import rules, shell scripts, workflows
 	@$(VENV)/ruff check .
@@ -57,6 +58,8 @@ lint: venv  ## format, lint, types, complexity, import rules, shell scripts, wor
 	@$(VENV)/python -m tools.complexity
 	@$(VENV)/lint-imports --no-cache
 	@"$$($(TOOLS) shellcheck)" $(SCRIPTS)
+	@"$$($(TOOLS) shellcheck)" --exclude=SC1091,SC2016,SC2046,SC2086,SC2154 $(FLOATING)
+	@"$$($(TOOLS) shellcheck)" --shell=sh --exclude=SC2013 $(NETWORK_TRIAL)
 	@$(VENV)/lint-imports --no-cache tools/import-cycles.toml
 	@"$$($(TOOLS) actionlint)" .github/workflows/*.yml metalswarm/project/workflows/*.yml
 

@@ -19,6 +19,7 @@ programs='busybox-static kexec-tools kmod udev zstd openssl openssh-client fdisk
 # With an empty list of installed packages, apt fetches everything that they need.
 mkdir -p "$work/debs/partial" "$root/usr/bin" "$root/usr/sbin" "$root/usr/lib" "$root/usr/lib64"
 : >"$work/status"
+# shellcheck disable=SC2086 # lists of packages
 apt-get -qq -oDir::State::status="$work/status" -oDir::Cache::archives="$work/debs" -oDebug::NoLocking=1 \
     -oAPT::Sandbox::User=root install --yes --download-only --no-install-recommends $kernel $programs "$@"
 for folder in bin sbin lib lib64; do ln -s "usr/$folder" "$root/$folder"; done
@@ -43,6 +44,7 @@ add() { # PATH: a program and the libraries that it is linked with
     done
 }
 add_programs() { # NAME...
+    # shellcheck disable=SC2012,SC2086 # names of programs are single words
     for program; do add "/$(cd "$root" && ls usr/sbin/$program usr/bin/$program 2>/dev/null | head -n 1)"; done
 }
 cp "$root/usr/bin/busybox" "$stage/usr/bin/" # static

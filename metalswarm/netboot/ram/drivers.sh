@@ -1,6 +1,7 @@
 # Reports what the hardware needs of a system: the firmware mode, the certificates of Secure Boot, microcode, the sector
 # sizes, the drivers of disks and network cards with those of their controllers and buses, and the loaded firmware files.
 # Arguments, for tests: another folder than /sys, a file with the kernel's messages, and one like /proc/cpuinfo.
+# shellcheck shell=sh
 sys=${1:-/sys} cpu=${3:-/proc/cpuinfo}
 
 list_drivers() { # NAME DEVICE: a line for the device and for each one above it, if its driver is a module

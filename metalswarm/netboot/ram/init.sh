@@ -3,6 +3,7 @@
 # The program that armed the task has left a secret in the BMC's mailbox. Only this machine can read it from inside.
 # So both sides prove themselves with it, and nothing secret crosses the network.
 # Without a network boot, an appended archive has the settings in /task.
+# shellcheck shell=sh disable=SC1091,SC2154 # the settings come with the task
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin
 /bin/busybox mkdir -p /proc /sys /dev /run /tmp
 /bin/busybox mount -t proc proc /proc
@@ -11,10 +12,11 @@ export PATH=/usr/sbin:/usr/bin:/sbin:/bin
 /bin/busybox --install -s /bin 2>/dev/null
 mount -t tmpfs -o size=95% run /run
 # Without a serial port, each write to the kernel's console fails, and with it the program that writes.
-for console in /dev/console /dev/tty0 /dev/null; do ! echo >$console || break; done
-exec </dev/null >$console 2>&1
+for console in /dev/console /dev/tty0 /dev/null; do ! echo >"$console" || break; done
+exec </dev/null >"$console" 2>&1
 
 url='' mac='' ip='' mask='' gateway='' secret='' nonce=''
+# shellcheck disable=SC2013 # words, not lines
 for word in $(cat /proc/cmdline); do
     case $word in
     metalswarm.url=*) url=${word#*=} ;;
@@ -35,7 +37,7 @@ send_report() { # EVENT TEXT
 }
 
 report() { # EVENT TEXT [TRIES]: one line of the machine's log
-    echo "metalswarm: $1 $2" >$console
+    echo "metalswarm: $1 $2" >"$console"
     for _ in $(seq "${3:-1}"); do
         send_report "$1" "$2" && return
         sleep 5
@@ -78,7 +80,7 @@ read_secret() { # boot initiator mailbox, block 1; see metalswarm/bmc/ipmi/mailb
 MARK=4d535731
 
 give_up() { # REASON: before anybody can be told
-    echo "metalswarm: $1" >$console
+    echo "metalswarm: $1" >"$console"
     sleep 30
     reboot -f
 }
@@ -94,7 +96,7 @@ load_drivers() {
     udevadm trigger --type=devices --action=add
     # A disk that comes late could be the one to keep.
     until udevadm settle --timeout=60; do
-        echo "metalswarm: waits for drivers" >$console
+        echo "metalswarm: waits for drivers" >"$console"
     done
 }
 
@@ -103,6 +105,7 @@ start_booted_card() {
     [ "$card" ] || give_up "the RAM system has no driver for the network card $mac"
     ip link set "$card" up
     if [ -z "$mask" ]; then # behind a router, with a boot loader that does not tell
+        # shellcheck disable=SC2016 # for the script that it writes
         printf '#!/bin/sh\n[ "$1" != bound ] || echo "ip=$ip mask=$subnet gateway=${router%%%% *}" >/run/lease\n' >/run/bound
         chmod 755 /run/bound
         udhcpc -i "$card" -f -q -n -C -t 20 -s /run/bound && . /run/lease

@@ -1,4 +1,5 @@
 # Makes UEFI firmware start the new system. Runs in the RAM system after entries.sh and the variable `others`.
+# shellcheck shell=sh disable=SC2154 # the variables of the machine
 
 EFI=/sys/firmware/efi
 
@@ -17,8 +18,10 @@ check_boot_order() { # before a disk is changed. Without a rival, firmware finds
     [ -d $EFI ] || { warn_of_boot_code; return; }
     modprobe -q efivarfs
     mount -t efivarfs efivarfs $EFI/efivars
+    # shellcheck disable=SC2046 # a list of disks
     set -- $(rival_disks)
     [ $# != 0 ] || return 0
+    # shellcheck disable=SC2046 # a list of numbers
     { add_entry "$1" 'Metalswarm test' && delete_entries $(list_entries 'Metalswarm test'); } 2>/run/error ||
         fail "the firmware accepts no boot entry ($(head -n 1 /run/error)), so the old system on $(rival_disks)could \
 start; nothing was changed. Next: unlock the boot order in the firmware's setup, or erase that disk with \`wipe\`"

@@ -1,4 +1,5 @@
 # Functions of the scripts that the RAM system runs after the variables of a machine.
+# shellcheck shell=sh disable=SC2154 # the variables of the machine
 
 fetch() { # FILE DIGEST TARGET: into memory, and checked; the disks are not changed yet
     report fetching "$source"

@@ -1,4 +1,5 @@
 # UEFI boot entries. Without one, firmware may start an old system on another disk.
+# shellcheck shell=sh
 
 efi_partition() { # DISK: the number of its EFI system partition, if it has one
     sfdisk --dump "$1" 2>/dev/null | sed -En 's/^.*[^0-9]([0-9]+) : start=.*type=(C12A7328-|ef).*/\1/p' | head -n 1
@@ -26,9 +27,11 @@ leading_network_entries() { # the numbers before the first entry of another kind
 }
 
 put_first() { # NUMBER...
+    # shellcheck disable=SC2046 # a list of numbers
     efibootmgr --quiet --bootorder "$(printf '%s\n' "$@" $(boot_order) | awk '!seen[$0]++' | xargs | tr ' ' ,)"
 }
 
+# shellcheck disable=SC2086 # lists of numbers
 replace_entries() { # DISK...: adds an entry for each one, and removes our earlier ones
     earlier=$(list_entries 'Metalswarm ')
     # Providers of rented servers start their rescue system by a network boot.

@@ -1,4 +1,5 @@
 # Reports the hardware and switches the machine off. Runs in the RAM system, which has read $hardware.
+# shellcheck shell=sh disable=SC2154 # the variables of the machine
 report inspected "$hardware
 cpus=$(nproc)
 memory_kib=$(sed -n 's/^MemTotal: *\([0-9]*\) kB$/\1/p' /proc/meminfo)

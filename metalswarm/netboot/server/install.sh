@@ -1,12 +1,15 @@
 # Installs an image on one disk. Runs in the RAM system after the variables of this machine:
 # source folder digest disk wipe name user_data meta_data network_config, and for the image: packages microcode
 # microcode_file distribution root names others
+# shellcheck shell=sh disable=SC2154 # the variables of the machine
 
 write_image() {
     fetch "$folder/disk.zst" "$digest" /run/image
     fetch_packages
     before_writing
+    # shellcheck disable=SC2086 # a list of disks
     keep_apart $others
+    # shellcheck disable=SC2086 # a list of disks
     erase_disks $wipe
     report writing "$disk"
     # Not sparse: a hole would keep what the disk held before.
@@ -51,6 +54,7 @@ check_boot_order
 write_image
 add_seed
 if [ "$archives" ]; then
+    # shellcheck disable=SC2086 # a list of files
     add_packages $archives
 elif [ "$distribution" = debian ] && [ "$root" != 0 ]; then
     # Debian 12 would do it at its first boot, which ends in a kernel panic on a server without a serial port.
@@ -58,4 +62,5 @@ elif [ "$distribution" = debian ] && [ "$root" != 0 ]; then
 fi
 boot_first "$disk"
 sync
+# shellcheck disable=SC2086 # a number
 report installed "$(cut -d ' ' -f 1,2 /run/key.pub)" $END

@@ -1,5 +1,7 @@
 # Installs the root file system of a Debian image on one disk or a mirror of two, and prepares the disks for Docker. Runs
 # in the RAM system after the variables of install.sh, and: disks data data_root root_start root_size layout tool
+# shellcheck shell=sh disable=SC2154 # the variables of the machine
+# shellcheck disable=SC2012,SC2046,SC2086 # lists of devices, whose names are single words
 
 export MDADM_NO_UDEV=1
 BIOS_BOOT=21686148-6449-6E6F-744E-656564454649
@@ -20,6 +22,7 @@ partition() { # TABLE DISK...: the last partition ends before the smallest disk 
     table=$1
     shift
     smallest=$(for each; do blockdev --getsize64 "$each"; done | sort -n | head -n 1)
+    # shellcheck disable=SC2017 # whole MiB first
     size=$((smallest / 1048576 * 99 / 100 - 320))
     if [ $# = 2 ]; then type=R; else type=L; fi
     for each; do

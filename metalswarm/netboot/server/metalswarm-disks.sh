@@ -2,6 +2,7 @@
 # Maintenance of the disks that Metalswarm has set up on this server.
 #   metalswarm-disks rebuild [DISK]   copy each degraded mirror onto DISK, or onto the only empty disk
 #   metalswarm-disks loaders          install GRUB for UEFI and BIOS on all system disks; dpkg does it after updates
+# shellcheck disable=SC2012,SC2046,SC2086,SC2116 # lists of devices, whose names are single words
 set -eu
 export LC_ALL=C PATH=/usr/sbin:/usr/bin:/sbin:/bin
 stamp=/boot/grub/metalswarm-versions
@@ -52,6 +53,7 @@ may_take() { # DISK SOURCE: it is large enough and unused, and has nothing or on
     [ "$(blockdev --getss "/dev/$1")" = "$(blockdev --getss "/dev/$2")" ] || return 1
     end=$(sfdisk --dump "/dev/$2" | awk -F '[=,]' '/start=/ {end = $2 + $4} END {printf "%.0f", end}')
     [ "$(blockdev --getsize64 "/dev/$1")" -gt $(((end + 34) * $(blockdev --getss "/dev/$2"))) ] || return 1
+    # shellcheck disable=SC2143
     [ -z "$(lsblk --noheadings --output TYPE,MOUNTPOINT "/dev/$1" | grep -Ev '^(disk|part) *$')" ] || return 1
     signatures=$(wipefs --noheadings "/dev/$1" 2>/dev/null) || return 1
     # Data without a signature is overwritten only on a disk that the operator has named.

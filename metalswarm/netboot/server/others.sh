@@ -1,5 +1,6 @@
 # Keeps old systems on other disks apart from the new one, which finds its file systems by UUID or label. Runs after the
 # variable `names`, which has the UUIDs and labels of the image.
+# shellcheck shell=sh disable=SC2154 # the variables of the machine
 
 tell() { # TAG DEVICE: what is known of a partition and its file system
     blkid -p -o value -s "$1" "$2" 2>/dev/null
@@ -51,6 +52,7 @@ rename_table() { # DISK: gives new UUIDs to the disk and its partitions where th
 
 keep_apart() { # DISK...
     for other in "$@"; do
+        # shellcheck disable=SC2012 # names of devices are single words
         for device in "$other" $(ls -d /sys/class/block/"${other##*/}"/"${other##*/}"* 2>/dev/null | sed 's|.*/|/dev/|'); do
             is_mistakable "$device" || continue
             rename_file_system "$device" ||

@@ -1,8 +1,10 @@
 # Installs packages that the image lacks on this machine. The new system's own dpkg does it, so that later updates keep them.
+# shellcheck shell=sh disable=SC2154 # the variables of the machine
 
 fetch_packages() { # sets $archives
     [ ! "$packages" ] || fetch "$folder/packages.tar" "$packages" /run/packages
     [ ! "$microcode" ] || fetch "$folder/$microcode_file" "$microcode" /run/microcode
+    # shellcheck disable=SC2034 # for the caller
     archives="${packages:+/run/packages }${microcode:+/run/microcode}"
 }
 
@@ -50,6 +52,7 @@ install_packages() { # ARCHIVE...: no service may start here
     for archive; do
         chroot /run/new tar -x -C /var/tmp/packages <"$archive" 2>/run/error && rm "$archive" || return
     done
+    # shellcheck disable=SC2016 # for the shell of the new system
     chroot /run/new /bin/sh -euc '
         mount -a
         printf "#!/bin/sh\nexit 101\n" >/usr/sbin/policy-rc.d
@@ -68,5 +71,6 @@ install_packages() { # ARCHIVE...: no service may start here
 }
 
 unmount_new() { # the last mounted first
+    # shellcheck disable=SC2013 # /proc/mounts escapes spaces
     for place in $(cut -d ' ' -f 2 /proc/mounts | grep '^/run/new' | sort -r); do umount "$place"; done
 }

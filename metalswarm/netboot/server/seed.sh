@@ -1,4 +1,5 @@
 # Files from which cloud-init learns who the machine is.
+# shellcheck shell=sh disable=SC2154 # the variables of the machine
 
 write_seed() { # FOLDER
     ssh-keygen -q -t ed25519 -N '' -C "$name" -f /run/key
