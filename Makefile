@@ -7,7 +7,7 @@ TOOLS := $(PYTHON) -m tools
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help venv test test-integration test-long test-full test-lab test-histories lint docs demo demo-metal demo-down bench bench-ansible bench-bmc bench-daily bench-failures bench-lifecycle bench-netboot bench-release bench-scale bench-simulated bench-volumes lock
+.PHONY: help venv test test-integration test-long test-changed test-full test-lab test-histories lint docs demo demo-metal demo-down bench bench-ansible bench-bmc bench-daily bench-failures bench-lifecycle bench-netboot bench-release bench-scale bench-simulated bench-volumes lock
 
 help:  ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -32,6 +32,9 @@ test-integration:  ## the other engine tests, the browser, and the main path on 
 
 test-long:  ## the long tests (as root); MINUTES=15 sets a time budget
 	@$(TOOLS) test --suite long $(if $(MINUTES),--minutes $(MINUTES))
+
+test-changed:  ## test-full without the long tests that have passed on their present sources; stories always run (as root)
+	@$(TOOLS) test --changed
 
 test-full:  ## every test (as root); resumes after an interruption
 	@$(TOOLS) test --full

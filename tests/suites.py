@@ -9,6 +9,15 @@ import pytest
 _NEEDS_MORE = {"root", "integration", "engine", "skipif"}
 _PROGRAMS = {"pulumi_bin", "sshd", "own", "ipmi_sim", "compose_bin"}
 """Fixtures that start a program which is slow, or which not every machine has."""
+_JOB_MARKS = {
+    "story": "make test-changed runs its job even if its sources have not changed",
+    "lengthy": "its job cannot be split, and may take over ten minutes",
+    "alone": "its job needs all processors",
+    "emulated": "boots emulated servers or a kernel, which leave no processor time for a third job",
+    "built_kernel": "needs the kernel that `python -m tools kernel` builds",
+    "modern_hosts": "cannot run on ordinary hosts instead of modern ones",
+}
+"""Marks by which the runner plans. A job has the marks of all its tests."""
 
 
 def suite_of(item: pytest.Item) -> str:
@@ -32,11 +41,13 @@ def job_of(item: pytest.Item) -> str:
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--suite", choices=["quick", "integration", "long"], help="run only the tests of this suite")
     parser.addoption("--job", help="run only the tests of this job")
-    parser.addoption("--listing", type=Path, help="write suite, job and module of each test to this file")
+    parser.addoption("--listing", type=Path, help="write the job of each test, with its marks, to this file")
     parser.addoption("--results", type=Path, help="append the outcome of each test to this file")
 
 
 def pytest_configure(config: pytest.Config) -> None:
+    for name, meaning in _JOB_MARKS.items():
+        config.addinivalue_line("markers", f"{name}: {meaning}")
     if config.option.results and not hasattr(config, "workerinput"):
         config.pluginmanager.register(_Results(config.option.results))
 
@@ -45,11 +56,12 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     suite, job = config.option.suite, config.option.job
     items[:] = [item for item in items if suite in (None, suite_of(item)) and job in (None, job_of(item))]
     if config.option.listing:
-        rows = [
-            (suite_of(item), job_of(item), item.nodeid.partition("::")[0], getattr(item.module, "COVERS", ()))
-            for item in items
-        ]
-        config.option.listing.write_text(json.dumps(rows))
+        config.option.listing.write_text(json.dumps([*map(_listed, items)]))
+
+
+def _listed(item: pytest.Item) -> tuple:
+    marks = [mark.name for mark in item.iter_markers() if mark.name in _JOB_MARKS]
+    return suite_of(item), job_of(item), item.nodeid.partition("::")[0], getattr(item.module, "COVERS", ()), marks
 
 
 def _reason(report) -> str:

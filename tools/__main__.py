@@ -101,16 +101,20 @@ def main() -> int:
     parser.add_argument("name", choices=[*COMMANDS, "test", "test-summary"])
     parser.add_argument("--suite", choices=SUITES, help="test: only this suite")
     parser.add_argument("--full", action="store_true", help="test: with every long test")
+    parser.add_argument("--changed", action="store_true", help="test: with the stories and the changed long tests")
     parser.add_argument("--folder", help="test: only what is about this folder, on virtual servers")
     parser.add_argument("--minutes", type=float, help="test: with the long tests that end within this time")
     options = parser.parse_args()
     if options.minutes is not None and not options.minutes > 0:
         parser.error("argument --minutes: must be above 0")
+    if options.changed and (options.minutes or options.full or options.folder):
+        parser.error("argument --changed: not allowed with --minutes, --full or --folder")
+    resumes = options.full or options.changed
     try:
         if options.name == "test":
             suite = "long" if options.folder else options.suite
-            suites = [suite] if suite else SUITES if options.full or options.minutes else ["quick"]
-            return run_tests(suites, folder=options.folder, minutes=options.minutes)
+            suites = [suite] if suite else SUITES if resumes or options.minutes else ["quick"]
+            return run_tests(suites, folder=options.folder, minutes=options.minutes, only_due=options.changed)
         if options.name == "test-summary":
             return summarize()
         path = COMMANDS[options.name]()
@@ -118,7 +122,7 @@ def main() -> int:
         say(str(error))
         return 1
     except KeyboardInterrupt:
-        say("interrupted" if options.name == "test" and not options.full else "interrupted; run it again, it resumes")
+        say("interrupted" if options.name == "test" and not resumes else "interrupted; run it again, it resumes")
         return 130
     if path:
         print(path)

@@ -11,7 +11,7 @@ from tests.lab.floating import no_failed_request, request
 from tests.lab.labs import small_lab
 from tests.lab.stack import LabStack
 
-pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
+pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full, pytest.mark.lengthy, pytest.mark.emulated]
 COVERS = ("metalswarm/deployment", "metalswarm/swarm/network")
 
 NEWS, PATH = "news/compose.yaml", "/healthcheck"

@@ -14,7 +14,7 @@ from tests.lab.labs import small_lab
 from tests.lab.stack import LabStack
 from tests.waiting import wait_for
 
-pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
+pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full, pytest.mark.story, pytest.mark.lengthy]
 COVERS = ("metalswarm/deployment", "metalswarm/features/https", "metalswarm/compose/services/safe_updates.py")
 
 CMS, NEWS = "cms/compose.yaml", "news/compose.yaml"

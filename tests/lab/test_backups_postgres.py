@@ -19,7 +19,7 @@ from tests.lab.labs import small_lab
 from tests.lab.postgres import BIN, SERVICE, postgres_root, query
 from tests.waiting import wait_for
 
-pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
+pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full, pytest.mark.story]
 COVERS = ("metalswarm/features/backups", "metalswarm/volumes", "metalswarm/commands/proposals")
 
 NUMBERS = itertools.count(1)

@@ -17,7 +17,7 @@ from tests.lab.running_up import RunningUp
 from tests.lab.stack import LabStack
 from tests.lab.test_netboot import data_disk, fleet
 
-pytestmark = [pytest.mark.lab, pytest.mark.engine]
+pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.emulated]
 COVERS = (
     "metalswarm/netboot",
     "metalswarm/machine/install.py",

@@ -10,7 +10,7 @@ from lab.machine.traits import Trait, add_trait
 from tests.lab.labs import small_lab
 from tests.lab.test_netboot import booting_stack
 
-pytestmark = [pytest.mark.lab, pytest.mark.engine]
+pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.emulated]
 COVERS = ("lab/machine", "metalswarm/bmc/ipmi", "metalswarm/cli/console.py")
 
 

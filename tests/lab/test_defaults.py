@@ -186,7 +186,7 @@ def reached_by_the_stranger(shop, host):
     [
         pytest.param(Shop, marks=pytest.mark.job("stack file")),
         pytest.param(ShopOfComponents, marks=pytest.mark.job("components")),
-        pytest.param(UpgradedShop, marks=pytest.mark.job("upgrade")),
+        pytest.param(UpgradedShop, marks=[pytest.mark.job("upgrade"), pytest.mark.story]),
     ],
 )
 def test_data_is_kept_and_ports_are_closed_without_any_setting(kind, pulumi_bin, compose_bin):

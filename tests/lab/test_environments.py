@@ -23,7 +23,7 @@ from tests.lab.postgres import query
 from tests.lab.test_installed import YES
 from tests.waiting import wait_for
 
-pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
+pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full, pytest.mark.story, pytest.mark.lengthy]
 COVERS = ("docs/operations/environments.md", "metalswarm/commands/environments", "metalswarm/runtime")
 _REPOSITORY = "/var/lib/metalswarm-backup/repository"
 

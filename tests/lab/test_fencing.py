@@ -16,7 +16,7 @@ from tests.lab.stack import LabStack
 from tests.lab.two_pools import WORKERS
 from tests.waiting import wait_for
 
-pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
+pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full, pytest.mark.story]
 COVERS = (
     "metalswarm/features/watchdog",
     "metalswarm/machine/fencing.py",

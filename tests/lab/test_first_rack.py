@@ -11,7 +11,7 @@ from tests.lab.labs import small_lab
 from tests.lab.stack import LabStack
 from tests.lab.test_netboot import booting_stack
 
-pytestmark = [pytest.mark.lab, pytest.mark.engine]
+pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.emulated]
 COVERS = (
     "docs/bare-metal",
     "lab/machine",

@@ -13,7 +13,7 @@ from tests.lab.stack import LabStack
 from tests.lab.stand_ins import offer_images
 from tests.waiting import wait_for
 
-pytestmark = [pytest.mark.lab, pytest.mark.engine]
+pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.emulated]
 COVERS = (
     "README.md",
     "lab/own_kernel.py",
@@ -78,6 +78,8 @@ def test_the_quick_start_keeps_its_ports(pulumi_bin: Path, tmp_path: Path) -> No
 
 
 @pytest.mark.full
+@pytest.mark.lengthy
+@pytest.mark.alone
 def test_three_hosts_follow_changed_ports_and_get_https_in_one_update(pulumi_bin: Path, tmp_path: Path) -> None:
     with (
         small_lab(hosts=3, own_kernel=True) as lab,

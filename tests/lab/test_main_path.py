@@ -23,7 +23,7 @@ from tests.lab.labs import host_identity, small_lab
 from tests.lab.stack import ApiRefusedError, LabStack
 from tests.waiting import wait_for
 
-pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.smoke]
+pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.smoke, pytest.mark.story, pytest.mark.lengthy]
 COVERS = ("__main__.py", "components", "providers", "metalswarm")
 
 NO_NETWORK = ["unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]

@@ -23,7 +23,7 @@ from tests.lab.running_up import RunningUp
 from tests.lab.stack import LabStack
 from tests.lab.test_netboot import booting_stack, folder_of
 
-pytestmark = [pytest.mark.lab, pytest.mark.engine]
+pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.emulated]
 COVERS = ("lab/machine", "metalswarm/bmc/redfish", "metalswarm/machine", "metalswarm/netboot")
 
 

@@ -23,7 +23,7 @@ from tests.lab.test_limited_registry import Registry, digest_of
 from tests.unit.swarm.test_advice import node, service
 from tests.waiting import wait_for
 
-pytestmark = pytest.mark.lab
+pytestmark = [pytest.mark.lab, pytest.mark.modern_hosts]
 COVERS = ("metalswarm/docker", "metalswarm/features/images", "lab/modern.py")
 
 HOSTS = ("n1", "n2")

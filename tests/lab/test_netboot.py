@@ -21,7 +21,7 @@ from tests.lab.labs import small_lab
 from tests.lab.running_up import RunningUp
 from tests.lab.stack import LabStack
 
-pytestmark = [pytest.mark.lab, pytest.mark.engine]
+pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.story, pytest.mark.emulated]
 COVERS = (
     "lab/machine",
     "metalswarm/commands/discover",

@@ -10,7 +10,7 @@ from tests.lab.labs import small_lab
 from tests.lab.quick_start import add_site, assert_served, first_stack, running_tasks, write_site
 from tests.lab.stack import LabStack
 
-pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
+pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full, pytest.mark.emulated, pytest.mark.modern_hosts]
 COVERS = ("lab/modern.py", "metalswarm/deployment/ingress.py", "metalswarm/swarm/network", "tools/go/dockerd")
 
 _REPAIR = "to open its published ports"

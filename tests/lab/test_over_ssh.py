@@ -19,7 +19,7 @@ from tests.lab.running_up import RunningUp, unlock
 from tests.lab.stack import LabStack
 from tests.lab.test_netboot import booting_stack, folder_of
 
-pytestmark = [pytest.mark.lab, pytest.mark.engine]
+pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.lengthy, pytest.mark.emulated]
 COVERS = ("metalswarm/machine", "metalswarm/netboot")
 
 BOOT_ID = "cat /proc/sys/kernel/random/boot_id"

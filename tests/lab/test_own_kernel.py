@@ -7,7 +7,7 @@ from tests.lab.fleets import reinstall
 from tests.lab.labs import command_lines, host_identity, small_lab, ssh
 from tests.waiting import wait_for
 
-pytestmark = [pytest.mark.lab, pytest.mark.full]
+pytestmark = [pytest.mark.lab, pytest.mark.full, pytest.mark.emulated]
 COVERS = ("lab/own_kernel.py", "lab/machine/user_mode.py")
 
 

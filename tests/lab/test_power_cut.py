@@ -9,7 +9,7 @@ from tests.lab.labs import small_lab
 from tests.lab.quick_start import first_stack
 from tests.lab.stack import LabStack, marker
 
-pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
+pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full, pytest.mark.emulated]
 COVERS = ("metalswarm/ssh", "metalswarm/host/job.py", "metalswarm/host/marker.py", "metalswarm/rollout/hooks.py")
 
 SETTING = "net.ipv4.tcp_slow_start_after_idle"

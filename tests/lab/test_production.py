@@ -24,7 +24,7 @@ from tests.lab.stack import fleet_document
 from tests.lab.test_netboot import boot_order, booting_stack
 from tests.waiting import wait_for
 
-pytestmark = [pytest.mark.lab, pytest.mark.engine]
+pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.lengthy, pytest.mark.alone, pytest.mark.emulated]
 COVERS = (
     "lab/machine",
     "lab/switch.py",

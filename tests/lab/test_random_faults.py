@@ -12,7 +12,7 @@ from tests.lab.replicated.small_site import SMALL_SITE, SmallSite
 from tests.lab.replicated.writers import Writes
 from tests.lab.snapshot import running
 
-pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
+pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full, pytest.mark.lengthy, pytest.mark.alone]
 COVERS = ("examples/postgres",)
 
 MINUTES = float(os.environ.get("METALSWARM_TEST_FAULT_MINUTES", "30"))

@@ -14,7 +14,14 @@ from tests.lab.replicated.writers import Writes
 from tests.lab.stack import LabStack
 from tests.waiting import wait_for
 
-pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
+pytestmark = [
+    pytest.mark.lab,
+    pytest.mark.engine,
+    pytest.mark.full,
+    pytest.mark.story,
+    pytest.mark.lengthy,
+    pytest.mark.alone,
+]
 COVERS = ("examples/postgres", "metalswarm/swarm/redundancy", "metalswarm/compose/consul.py")
 
 

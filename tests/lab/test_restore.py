@@ -12,7 +12,7 @@ from tests.lab.database import DATA, DB, VOLUME, Database
 from tests.lab.stack import IMAGE, LabStack, busybox_image
 from tests.waiting import wait_for
 
-pytestmark = [pytest.mark.root, pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
+pytestmark = [pytest.mark.root, pytest.mark.lab, pytest.mark.engine, pytest.mark.full, pytest.mark.story]
 COVERS = ("metalswarm/commands/cluster_backup", "metalswarm/cli/backup.py", "metalswarm/cli/restore.py")
 
 MANAGERS, WORKERS = ["n1", "n2", "n3"], ["n4", "n5"]

@@ -46,6 +46,7 @@ def test_hosts_are_far_apart_and_one_is_behind_nat() -> None:
 
 
 @pytest.mark.job("own_kernel")
+@pytest.mark.built_kernel
 def test_the_built_kernel_has_what_a_private_network_needs(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("METALSWARM_LAB_KERNEL", str(ensure_program("kernel")))
     with small_lab(hosts=1, routed=True, own_kernel=True) as lab:

@@ -25,6 +25,10 @@ pytestmark = [
     pytest.mark.lab,
     pytest.mark.engine,
     pytest.mark.full,
+    pytest.mark.story,
+    pytest.mark.lengthy,
+    pytest.mark.alone,
+    pytest.mark.built_kernel,
     pytest.mark.job("own_kernel"),
 ]
 COVERS = (

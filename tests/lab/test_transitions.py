@@ -35,6 +35,7 @@ COVERS = (
     "metalswarm/runtime/program",
     "providers/fleet_plan.py",
     "metalswarm/runtime/provider/preview.py",
+    "tests/lab/scenarios",
 )
 
 

@@ -10,7 +10,7 @@ from tests.lab.labs import ssh
 from tests.lab.tutorial import DOMAIN, MANAGERS, WORKER, Reader, tutorial_reader
 from tests.waiting import wait_for
 
-pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
+pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full, pytest.mark.alone]
 COVERS = ("docs/tutorial.md", "examples/shop", "metalswarm/features/https", "metalswarm/compose/generated/proxy.py")
 
 

@@ -13,7 +13,7 @@ from tests.lab.database import DB, IDLE, VOLUME, Database, database_stack
 from tests.lab.stack import warnings
 from tests.waiting import wait_for
 
-pytestmark = [pytest.mark.lab, pytest.mark.engine]
+pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.story]
 COVERS = ("metalswarm/volumes", "metalswarm/compose/services/volumes.py", "metalswarm/deployment/changed.py")
 
 SCRATCH = {"metalswarm.disposable": "/scratch"}

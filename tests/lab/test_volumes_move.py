@@ -10,7 +10,7 @@ from tests.lab.database import DATA, DB, THREE_HOSTS, VOLUME, Database, placed
 from tests.lab.labs import small_lab
 from tests.lab.running_up import RunningUp, unlock
 
-pytestmark = [pytest.mark.lab, pytest.mark.engine]
+pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.story]
 COVERS = ("metalswarm/volumes",)
 
 SUDO_USER = """

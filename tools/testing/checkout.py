@@ -6,12 +6,13 @@ import hashlib
 import shutil
 import subprocess
 import time
+from collections.abc import Sequence
 from pathlib import Path
-
-__all__ = ["changed_files", "commit_day", "fingerprint", "written_within"]
 
 _RECENT = 3 * 3600
 """Seconds before the newest commit in which a change counts as part of it."""
+_WITHOUT_RECORDS = (":!tests/durations.json", ":!tests/passed.json")
+"""Pathspecs that leave out the files which a run writes itself."""
 
 
 def changed_files(root: Path) -> list[str]:
@@ -28,18 +29,28 @@ def fingerprint(root: Path) -> str:
     """Identify the commit together with uncommitted changes; empty outside a repository."""
     if not (head := _git(root, "rev-parse", "--verify", "--quiet", "HEAD")):
         return ""
-    digest = hashlib.sha256(_git(root, "diff", "--binary", "HEAD", "--", ":!tests/durations.json").encode())
+    digest = hashlib.sha256(_git(root, "diff", "--binary", "HEAD", "--", *_WITHOUT_RECORDS).encode())
     digest.update(_git(root, "ls-files", "--stage", "Pulumi.dev.yaml").encode())  # tests read it from the index
-    for name in _git(root, "ls-files", "-z", "--others", "--exclude-standard").split("\0"):
+    for name in _git(root, "ls-files", "-z", "--others", "--exclude-standard", "--", *_WITHOUT_RECORDS).split("\0"):
         if (root / name).is_file():
             digest.update(name.encode() + (root / name).read_bytes())
     return f"{head[:12]}-{digest.hexdigest()[:12]}"
 
 
+def content_digest(root: Path, paths: Sequence[str]) -> str:
+    """Digest the files at and below the paths, committed or not, unless git ignores them; empty without any file."""
+    listed = _git(root, "ls-files", "-z", "--cached", "--others", "--exclude-standard", "--", *paths, *_WITHOUT_RECORDS)
+    names = sorted({name for name in listed.split("\0") if (root / name).is_file()})
+    digest = hashlib.sha256()
+    for name in names:
+        digest.update(name.encode() + b"\0" + hashlib.sha256((root / name).read_bytes()).digest())
+    return digest.hexdigest()[:16] if names else ""
+
+
 def written_within(root: Path, seconds: float) -> list[str]:
     """List the tracked files that were written in the last seconds, even if they have their old content again."""
     now = time.time()
-    names = _git(root, "ls-files", "-z", "--", ":!tests/durations.json").split("\0")
+    names = _git(root, "ls-files", "-z", "--", *_WITHOUT_RECORDS).split("\0")
     return [name for name in names if (root / name).is_file() and now - seconds <= (root / name).stat().st_mtime <= now]
 
 

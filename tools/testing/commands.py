@@ -1,4 +1,4 @@
-"""Steps of `make test`, `test-integration`, `test-long`, `test-full` and `test-lab`."""
+"""Steps of `make test`, `test-integration`, `test-long`, `test-changed`, `test-full` and `test-lab`."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ import os
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from pathlib import Path
 
 from tools.cache import CACHE, ROOT, SHARED, ToolError, is_cached, say, usable
 from tools.gobuild import COMPILER_FLAGS
@@ -18,11 +19,10 @@ from tools.kernel import FOLDER as KERNEL_FOLDER
 from tools.machine import install_advice, missing_packages
 from tools.prepare import LOGS, PYTHON, preparation, tool
 from tools.testing.checkout import changed_files, commit_day, fingerprint, written_within
-from tools.testing.plan import Group, groups_of, in_order, is_too_long
+from tools.testing.passed import PassedJobs
+from tools.testing.plan import Group, groups_of, in_order
 from tools.testing.results import Result, counting_flaky, is_success, summary
 from tools.testing.run import Check, Run, read_results
-
-__all__ = ["SUITES", "run_tests", "summarize"]
 
 SUITES = ("quick", "integration", "long")
 
@@ -48,11 +48,14 @@ _RETRY = 360
 """Seconds after the time budget in which failed long tests may run again."""
 
 
-def run_tests(suites: Sequence[str], *, folder: str | None = None, minutes: float | None = None) -> int:
-    """Prepare this machine and run tests; return an exit code. A run of every test can be resumed.
+def run_tests(
+    suites: Sequence[str], *, folder: str | None = None, minutes: float | None = None, only_due: bool = False
+) -> int:
+    """Prepare this machine and run tests; return an exit code. A run of all suites can be resumed.
 
     :param folder: run only the long tests that cover this directory.
     :param minutes: time budget of the long tests, after their preparation; with all suites, of the whole run.
+    :param only_due: of the long tests, run only the stories and those whose sources have changed since they passed.
     :raises ToolError: this machine cannot run the tests.
     """
     started = time.monotonic()
@@ -62,6 +65,29 @@ def run_tests(suites: Sequence[str], *, folder: str | None = None, minutes: floa
     full = suites == SUITES and not minutes
     code = fingerprint(ROOT) if full else ""
     file = usable(_RESULTS) / (f"full-{code}.json" if full else f"{'-'.join(suites)}.json")
+    if full and not code:
+        say("this is not a git repository, so an interrupted run starts over")
+    run = _open_run(file, code)
+    # Last, so that an installed Docker CLI is preferred to the lab's.
+    os.environ["PATH"] += "".join(f":{cache}/docker-cli/usr/bin" for cache in (CACHE, SHARED))
+    if "quick" in suites:
+        _quick(run)
+    if "integration" in suites:
+        _integration(run)
+    if "long" in suites:
+        _long(run, folder, minutes, started if suites == SUITES else None, only_due=only_due)
+    results = run.results if minutes else counting_flaky(run.results)
+    # After a selection, the file stays, so that `make test-full` runs only the other jobs.
+    if full and not only_due and is_success(results):
+        _save_durations(results)
+        file.unlink()
+    if any(result.left_out for result in run.results.values()):
+        say(f"{file} names the jobs that were left out")
+    return _conclude(results)
+
+
+def _open_run(file: Path, code: str) -> Run:
+    """Start a run. With a fingerprint of the code, it continues the run that the file describes."""
     run = Run(
         file,
         usable(LOGS),
@@ -74,23 +100,7 @@ def run_tests(suites: Sequence[str], *, folder: str | None = None, minutes: floa
         say(f"resuming: {len(run.results)} jobs have passed on this code; to start over, delete {file}")
     elif code and {*_RESULTS.glob(f"full-{code.partition('-')[0]}-*.json")} - {file}:
         say(f"starting over: {_RESULTS} has results of this commit, but with other changes than `git status` shows")
-    elif full and not code:
-        say("this is not a git repository, so an interrupted run starts over")
-    # Last, so that an installed Docker CLI is preferred to the lab's.
-    os.environ["PATH"] += "".join(f":{cache}/docker-cli/usr/bin" for cache in (CACHE, SHARED))
-    if "quick" in suites:
-        _quick(run)
-    if "integration" in suites:
-        _integration(run)
-    if "long" in suites:
-        _long(run, folder, minutes, started if suites == SUITES else None)
-    results = run.results if minutes else counting_flaky(run.results)
-    if full and is_success(results):
-        _save_durations(results)
-        file.unlink()
-    if any(result.left_out for result in run.results.values()):
-        say(f"{file} names the jobs that were left out")
-    return _conclude(results)
+    return run
 
 
 def summarize() -> int:
@@ -108,7 +118,7 @@ def _conclude(results: Mapping[str, Result]) -> int:
 
 def _save_durations(results: Mapping[str, Result]) -> None:
     durations = {name: round(result.seconds) for name, result in results.items()}
-    if any(is_too_long(name, seconds) for name, seconds in durations.items()):
+    if any(result.is_slow for result in results.values()):
         say(f"{_DURATIONS} is not updated, because `make test` would then fail for the slow jobs below")
     else:
         _DURATIONS.write_text(json.dumps(durations, indent=1, sort_keys=True) + "\n", encoding="utf-8")
@@ -182,12 +192,10 @@ def _integration(run: Run) -> None:
         run.check(sorted(checks, key=lambda check: -check.seconds), lanes=2, fills=True)
 
 
-def _long(run: Run, folder: str | None, minutes: float | None, since: float | None) -> None:
+def _long(run: Run, folder: str | None, minutes: float | None, since: float | None, *, only_due: bool = False) -> None:
     if not _prepared(run, preparation(lab=False)):
         return
-    groups = in_order(_groups(run, "long", "tests"), changed_files(ROOT), commit_day(ROOT))
-    if folder:
-        groups = _about(folder, groups)
+    groups = _long_groups(run, folder, has_budget=bool(minutes), only_due=only_due)
     if minutes and minutes < _LAB_MINUTES and not folder:
         _long_without_servers(run, groups, until=(since or time.monotonic()) + minutes * 60)
         return
@@ -201,12 +209,31 @@ def _long(run: Run, folder: str | None, minutes: float | None, since: float | No
         checks = [_of_group(group) for group in groups]
         until = (since or time.monotonic()) + minutes * 60 if minutes else None
         if not until:
-            light = [group for group in groups if not (group.is_emulated or group.runs_alone)]
+            light = [group for group in groups if not group.marks & {"emulated", "alone"}]
             run.check([_of_group(group) for group in light], lanes=2, fills=True)
             # No lane stays empty beside a long job, and no job waits behind one that runs alone.
             checks.sort(key=lambda check: (check.alone, -check.seconds))
         run.check(checks, lanes=2, until=until)
         run.retry(checks, until=until and until + _RETRY)
+
+
+def _long_groups(run: Run, folder: str | None, *, has_budget: bool, only_due: bool) -> list[Group]:
+    """Choose the long jobs, and let the run record which of them pass."""
+    groups = in_order(_groups(run, "long", "tests"), changed_files(ROOT), commit_day(ROOT))
+    # With a time budget, ordinary hosts may stand in for modern ones, so a pass proves less.
+    if not has_budget:
+        passed = PassedJobs(ROOT, groups)
+        run.on_result = passed.record
+        if only_due:
+            groups = _due(groups, passed)
+    return _about(folder, groups) if folder else groups
+
+
+def _due(groups: Sequence[Group], passed: PassedJobs) -> list[Group]:
+    due = [group for group in groups if passed.is_due(group)]
+    hours = sum(_of_group(group).seconds for group in due) / 3600
+    say(f"{len(due)} of {len(groups)} long jobs run, and add up to {hours:.1f} hours. The others have not changed.")
+    return due
 
 
 def _with_builds(run: Run, groups: list[Group], *, has_budget: bool) -> tuple[list[Group], list[Job]]:
@@ -219,7 +246,7 @@ def _with_builds(run: Run, groups: list[Group], *, has_budget: bool) -> tuple[li
         builds += [tool(name, name, seconds=300) for name in _MODERN]
     if has_budget and not is_cached(f"{KERNEL_FOLDER}/linux"):
         groups = _without_built_kernel(run, groups)
-    elif any(group.needs_built_kernel for group in groups):
+    elif any("built_kernel" in group.marks for group in groups):
         builds.append(tool("kernel", "kernel", seconds=900))
     return groups, builds
 
@@ -243,18 +270,18 @@ def _without_modern_hosts(run: Run, groups: Sequence[Group]) -> list[Group]:
     say(f"All hosts have Debian's own programs. For mixed clusters, first run {builds}, which take 10 minutes.")
     os.environ["METALSWARM_TEST_MODERN"] = "no"
     for group in groups:
-        if group.needs_modern_hosts:
+        if "modern_hosts" in group.marks:
             run.record(group.name, Result(left_out=group.size))
-    return [group for group in groups if not group.needs_modern_hosts]
+    return [group for group in groups if "modern_hosts" not in group.marks]
 
 
 def _without_built_kernel(run: Run, groups: Sequence[Group]) -> list[Group]:
     """Return the groups that need no build of a kernel, and record the others as left out."""
     for group in groups:
-        if group.needs_built_kernel:
+        if "built_kernel" in group.marks:
             say(f"{group.name} is left out. It needs `.venv/bin/python -m tools kernel`, which takes 25 CPU minutes.")
             run.record(group.name, Result(left_out=group.size))
-    return [group for group in groups if not group.needs_built_kernel]
+    return [group for group in groups if "built_kernel" not in group.marks]
 
 
 def _groups(run: Run, suite: str, *paths: str) -> list[Group]:
@@ -282,7 +309,8 @@ def _unit(name: str, suite: str, workers: int, *paths: str) -> Check:
 
 def _of_group(group: Group) -> Check:
     command = [*_PYTEST, f"--suite={group.suite}", f"--job={group.job}", group.path]
-    return replace(_check(group.name, command, group.size), alone=group.runs_alone)
+    check = _check(group.name, command, group.size)
+    return replace(check, alone="alone" in group.marks, lengthy="lengthy" in group.marks)
 
 
 def _check(name: str, command: Sequence[str], size: int = 1) -> Check:

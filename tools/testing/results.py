@@ -9,8 +9,6 @@ from dataclasses import dataclass, field, replace
 
 from tools.testing.plan import is_too_long
 
-__all__ = ["Result", "counting_flaky", "is_success", "summary"]
-
 # A test, a module that cannot be imported, and a job that has crashed or ended early.
 _OWN_FAILURE = re.compile(r"::|\.py$|\(exit code |ended before its last test$")
 _FLAKY = " (flaky: passed at a second attempt)"
@@ -25,6 +23,7 @@ class Result:
     :ivar flaky: tests that failed, and passed in a second run.
     :ivar left_out: number of tests for which the time budget had no room.
     :ivar seeds: the line in which the job has named its random seeds.
+    :ivar lengthy: the job may take over ten minutes.
     """
 
     passed: int = 0
@@ -34,6 +33,7 @@ class Result:
     left_out: int = 0
     seconds: float = 0
     seeds: str = ""
+    lengthy: bool = False
 
     @classmethod
     def of(cls, name: str, code: int, rows: Iterable[Sequence[str]], seconds: float) -> Result:
@@ -50,6 +50,10 @@ class Result:
     @property
     def complete(self) -> bool:
         return not (self.failed or self.skipped or self.left_out)
+
+    @property
+    def is_slow(self) -> bool:
+        return is_too_long(self.seconds, lengthy=self.lengthy)
 
     @property
     def failed_tests(self) -> list[str]:
@@ -98,11 +102,7 @@ def summary(results: Mapping[str, Result]) -> list[str]:
     left_out = sum(one.left_out for one in every)
     return [
         *(one.seeds for one in every if one.seeds),
-        *(
-            f"slow: {name} took {one.seconds:.0f} s; split it"
-            for name, one in results.items()
-            if is_too_long(name, one.seconds)
-        ),
+        *(f"slow: {name} took {one.seconds:.0f} s; split it" for name, one in results.items() if one.is_slow),
         *(f"flaky: {test}" for test in flaky),
         *(f"could not run {count} of the tests: {reason}" for reason, count in skipped.items()),
         *(f"failed: {test}" for test in failed),

@@ -13,8 +13,6 @@ from tools.idle import Idle
 from tools.jobs import Job, log_path, run_jobs
 from tools.testing.results import Result
 
-__all__ = ["Check", "Run", "read_results"]
-
 _TIMEOUT = 1800
 
 
@@ -25,6 +23,7 @@ class Check:
     :ivar seconds: its usual length.
     :ivar size: number of tests, if known.
     :ivar alone: no other check runs at the same time.
+    :ivar lengthy: it may take over ten minutes.
     """
 
     name: str
@@ -33,6 +32,7 @@ class Check:
     size: int = 1
     environment: Mapping[str, str] = field(default_factory=dict)
     alone: bool = False
+    lengthy: bool = False
 
 
 def read_results(file: Path) -> dict[str, Result]:
@@ -54,6 +54,7 @@ class Run:
     :param is_same_code: returns False if the code differs from that at the start. The job then counts as failed.
     :param written_within: lists the files that were written in the last seconds. A job that ran then counts as failed.
     :param locks: file descriptors that jobs keep open, also after this process was killed.
+    :ivar on_result: is called with the name and the result of each job that has ended or was interrupted.
     """
 
     def __init__(
@@ -67,6 +68,7 @@ class Run:
         locks: Sequence[int] = (),
     ) -> None:
         self.is_same_code, self._written_within = is_same_code, written_within
+        self.on_result: Callable[[str, Result], None] = lambda name, result: None
         saved = read_results(file) if resume else {}
         self.results = {name: one for name, one in saved.items() if one.complete}
         self._unfinished = {name: one for name, one in saved.items() if not one.complete}
@@ -78,6 +80,7 @@ class Run:
         flaky = sorted({*result.flaky, *self._failed_before(name)} - {*result.failed})
         self.results[name] = replace(result, failed=[*result.failed, *changed], flaky=flaky)
         self._save()
+        self.on_result(name, self.results[name])
 
     def check(self, checks: Sequence[Check], *, lanes: int, until: float | None = None, fills: bool = False) -> None:
         """Run the checks that have no result yet.
@@ -123,7 +126,8 @@ class Run:
                 result = replace(result, passed=0, left_out=missing + result.passed)
             elif missing > 0 and not result.failed and "pytest" in job.command:
                 result = replace(result, failed=[f"{check.name} ended before its last test"])
-            result = replace(result, failed=[*result.failed, *self._reverted_edits(job)], seeds=job.seeds)
+            failed = [*result.failed, *self._reverted_edits(job)]
+            result = replace(result, failed=failed, seeds=job.seeds, lengthy=check.lengthy)
             if again:
                 result = self.results[check.name].retried(result, self._read_rows(check.name))
             self.record(check.name, result)
@@ -145,6 +149,7 @@ class Run:
         seen, before = Result.of(name, 0, self._read_rows(job.name), 0), self.results[name]
         self.results[name] = replace(before, flaky=sorted({*before.flaky, *seen.failed} - {*before.failed}))
         self._save()
+        self.on_result(name, self.results[name])
 
     def _read_rows(self, name: str) -> list[list[str]]:
         rows = self._rows(name)

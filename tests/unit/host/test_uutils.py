@@ -9,7 +9,7 @@ from tests.unit.features.test_backup_scripts import VOLUME, empty_repository, ho
 from tests.unit.volumes import test_volume_scripts as volume_scripts
 from tools.uutils import uutils
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.modern_hosts]
 COVERS = ("metalswarm/features/backups", "metalswarm/volumes/stock/volume.sh")
 
 backups, volumes = host, volume_scripts.host

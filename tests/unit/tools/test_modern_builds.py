@@ -9,8 +9,11 @@ from tools.testing.plan import Group
 from tools.testing.results import is_success
 from tools.testing.run import Run
 
-GROUPS = [Group("long", f"lab/{name}", f"tests/lab/test_{name}.py") for name in ("modern_host", "releases")]
-GROUPS += [Group("long", "lab/routed own_kernel", "tests/lab/test_routed.py")]
+GROUPS = [
+    Group("long", "lab/modern_host", "tests/lab/test_modern_host.py", marks=frozenset({"modern_hosts"})),
+    Group("long", "lab/releases", "tests/lab/test_releases.py"),
+    Group("long", "lab/routed own_kernel", "tests/lab/test_routed.py", marks=frozenset({"built_kernel"})),
+]
 
 
 @pytest.mark.parametrize(("minutes", "cached", "modern"), [(15, False, False), (15, True, True), (None, False, True)])

@@ -1,10 +1,13 @@
 import ast
 import json
+import re
+import subprocess
+import sys
 
 import pytest
 
 from tools.cache import ROOT
-from tools.testing.plan import Group, in_order, is_too_long
+from tools.testing.plan import Group, groups_of, in_order, is_too_long
 
 SWARM = Group("long", "job", "tests/lab/test_swarm_node.py", ("metalswarm/swarm", "providers/swarm_node.py"))
 BMC = Group("long", "job", "tests/lab/test_bmc.py", ("metalswarm/bmc",))
@@ -53,6 +56,21 @@ def test_every_test_on_virtual_servers_says_what_it_is_about() -> None:
             assert [name for name in covers if not (ROOT / name).exists()] == []
 
 
-def test_no_job_is_known_to_take_over_ten_minutes() -> None:
+@pytest.fixture(scope="module")
+def marks(tmp_path_factory: pytest.TempPathFactory) -> dict[str, frozenset[str]]:
+    """Give the marks by job, of the modules with stories or lengthy jobs. Collecting all modules would be slow."""
+    listing = tmp_path_factory.mktemp("marks") / "listing.json"
+    paths = [path for path in ROOT.glob("tests/lab/test_*.py") if re.search(r"mark\.(story|lengthy)", path.read_text())]
+    collect = [sys.executable, "-m", "pytest", "--collect-only", "-qq", f"--listing={listing}", *paths]
+    subprocess.run(collect, cwd=ROOT, check=True)
+    return {group.name: group.marks for group in groups_of(json.loads(listing.read_text()))}
+
+
+def test_no_job_is_known_to_take_over_ten_minutes(marks: dict[str, frozenset[str]]) -> None:
     durations = json.loads((ROOT / "tests/durations.json").read_text())
-    assert {name for name, seconds in durations.items() if is_too_long(name, seconds)} == set()
+    lengthy = {name for name in marks if "lengthy" in marks[name]}
+    assert {name for name, seconds in durations.items() if is_too_long(seconds, lengthy=name in lengthy)} == set()
+
+
+def test_twelve_modules_have_stories(marks: dict[str, frozenset[str]]) -> None:
+    assert len({name.split()[0] for name in marks if "story" in marks[name]}) == 12

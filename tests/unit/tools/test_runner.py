@@ -7,6 +7,7 @@ import signal
 import subprocess
 import sys
 import time
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -126,9 +127,20 @@ def test_times_are_saved_unless_make_test_would_reject_them(full_run, monkeypatc
     assert commands._DURATIONS.exists() is is_saved
 
 
+def lab_job(name, *marks):
+    return Group("long", f"lab/{name}", f"tests/lab/test_{name}.py", marks=frozenset(marks))
+
+
+@pytest.mark.parametrize(("marks", "is_slow"), [((), True), (("lengthy",), False)])
+def test_a_slow_job_is_named_unless_it_is_marked_as_lengthy(run, monkeypatch, marks, is_slow):
+    monkeypatch.setattr("tools.testing.plan._LONGEST", -1)
+    run.check([replace(commands._of_group(lab_job("a", *marks)), command=["true"])], lanes=1)
+    assert summary(run.results)[0].startswith("slow: lab/a (long)") is is_slow
+
+
 def test_emulated_jobs_start_with_the_longest_and_end_with_those_that_run_alone(run, monkeypatch):
-    names = ("production", "tutorial", "console", "over_ssh", "netboot")
-    groups, started = [Group("long", f"lab/{name}", f"tests/lab/test_{name}.py") for name in names], []
+    groups, started = [lab_job("production", "alone", "emulated"), lab_job("tutorial", "alone")], []
+    groups += [lab_job(name, "emulated") for name in ("console", "over_ssh", "netboot")]
     monkeypatch.setattr(commands, "_prepared", lambda *_: True)
     monkeypatch.setattr(commands, "_groups", lambda *_: groups)
     durations = {"lab/production (long)": 4000, "lab/over_ssh (long)": 2000, "lab/netboot (long)": 400}
@@ -235,11 +247,10 @@ def test_a_job_that_is_known_to_be_long_gets_more_than_the_usual_time(run, monke
     assert run.results["long"].complete
 
 
-def test_only_the_production_test_and_the_tutorial_run_alone(run, monkeypatch):
+def test_only_marked_jobs_run_alone(run, monkeypatch):
     jobs = []
     monkeypatch.setattr("tools.testing.run.run_jobs", lambda given, *_, **__: jobs.extend(given))
-    names = ("production", "tutorial", "netboot")
-    groups = [Group("long", f"lab/{name}", f"tests/lab/test_{name}.py") for name in names]
+    groups = [lab_job("production", "alone", "emulated"), lab_job("tutorial", "alone"), lab_job("netboot", "emulated")]
     run.check([commands._of_group(group) for group in groups], lanes=2)
     assert [job.alone for job in jobs] == [True, True, False]
 
@@ -394,7 +405,7 @@ def test_each_test_has_one_suite_and_one_job(run):
 
     module(marked("other", "root", "skipif(False, reason='')", "full"), "tests/unit/test_a.py")
     module(marked("other", "quick"), "tests/engine/test_b.py")
-    module("COVERS = ('lab',)\n" + marked("smoke", "other", "full", "job", "job('x')"), "tests/lab/test_c.py")
+    module("COVERS = ('lab',)\n" + marked("smoke", "story", "alone", "job", "job('x')"), "tests/lab/test_c.py")
     subprocess.run([*PYTEST, "--collect-only", "--listing=all.json"], check=True)
     groups = groups_of(json.loads(Path("all.json").read_text()))
     assert [f"{group.suite}: {group.name}: {group.size}" for group in groups] == [
@@ -409,6 +420,7 @@ def test_each_test_has_one_suite_and_one_job(run):
         "long: unit/a (long): 1",
     ]
     assert groups[3].covers == ("lab",)
+    assert [group.marks for group in groups[2:5]] == [set(), {"story", "alone"}, set()]
 
 
 @pytest.mark.parametrize("suites", [["integration"], ["long"], commands.SUITES])
