@@ -3,17 +3,16 @@
 from collections.abc import Mapping
 from typing import Any
 
-from metalswarm.features.contract import Feature
+from metalswarm.features.program_plan import ProgramFeature
 from metalswarm.settings.spec import Fleet, Purpose
 
 _OUTSIDE_CLUSTERS = {None, "", *(purpose.value for purpose in Purpose if purpose is not Purpose.SWARM)}
 
 
-class OfEveryMember[Seen](Feature[bool, Seen]):
+class OfEveryMember(ProgramFeature[bool]):
     """The spec is True for a member of a cluster."""
 
     key = "assignment"
-    removable = True
 
     def spec(self, fleet: Fleet, host: str) -> bool | None:
         return self.stored({self.key: fleet.hosts[host].assignment})

@@ -1,7 +1,6 @@
 """Python programs for hosts: a module with everything that it imports from Metalswarm, as one zip archive."""
 
 import ast
-import hashlib
 import io
 import zipfile
 from collections.abc import Iterator, Mapping
@@ -37,10 +36,6 @@ class PythonProgram:
         """Content of a file that `python3 FILE` runs."""
         return pack({**self.sources, "__main__.py": self._call})
 
-    @property
-    def digest(self) -> str:
-        return hashlib.sha256(self.archive).hexdigest()
-
     def files_in(self, directory: str) -> dict[str, bytes | str]:
         """Return the contents, by path, for `python3 -IS DIRECTORY`. The program may keep its data there too."""
         launcher = f'import sys\n\nsys.path[0] += "/{_ARCHIVE}"\n{self._call}'
@@ -49,11 +44,6 @@ class PythonProgram:
     @property
     def _call(self) -> str:
         return f"from {self.module} import main\n\nmain()\n"
-
-
-def unpacked_modules(directory: str) -> str:
-    """Return the path at which hosts that were set up by version 0.6 or earlier have a program's modules."""
-    return f"{directory}/metalswarm"
 
 
 def pack(texts: Mapping[str, str]) -> bytes:

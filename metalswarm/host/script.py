@@ -105,9 +105,13 @@ class HostScript:
         return failure
 
 
-def revision_of(*texts: str) -> str:
+def revision_of(*texts: bytes | str) -> str:
     """Return a short name for these scripts and templates, which changes whenever one of them does."""
-    return hashlib.sha256("\0".join(texts).encode()).hexdigest()[:8]
+    return hashlib.sha256(b"\0".join(map(as_bytes, texts))).hexdigest()[:8]
+
+
+def as_bytes(content: bytes | str) -> bytes:
+    return content.encode() if isinstance(content, str) else content
 
 
 def parse_result[Result](result: type[Result], output: str) -> Result:

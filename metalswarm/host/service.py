@@ -107,6 +107,10 @@ fi
 _NEEDED_BY = re.compile(r"^(?:Wanted|Required)By=(\S+\.service)$", re.MULTILINE)
 
 
+def unit_files(units: Mapping[str, str]) -> list[File]:
+    return [File(f"{UNIT_FOLDER}/{name}", text, 0o644) for name, text in units.items()]
+
+
 def ensure_unit(ssh: Ssh, name: str, text: str) -> bool:
     """Write /etc/systemd/system/`name` and let systemd read it. Return True if the file changed.
 
@@ -123,7 +127,7 @@ def ensure_units(
     :param units: texts by name, see :func:`ensure_unit`.
     :param enabled: names of changed units to enable in the same step.
     """
-    written = [File(f"{UNIT_FOLDER}/{name}", text, 0o644) for name, text in units.items()]
+    written = unit_files(units)
     changed = ssh.write_all([*files, *written]) & {file.path for file in written}
     # An interrupted run may have written a file without reloading systemd.
     flags = ("yes", " ".join(enabled)) if changed else ("", "")

@@ -48,7 +48,7 @@ def test_changes_by_hand_are_reported_and_reverted_without_a_drain(stack):
     status = stack.metalswarm(*STATUS)
     said = " ".join(status.stdout.split())
     assert status.returncode == 1
-    for part in (f"{KEY}: 1; wanted: 0", "timezone: UTC", "its timer is stopped", "pulumi up --stack dev --refresh"):
+    for part in (f"{KEY}: 1; wanted: 0", "timezone: UTC", "images.timer is stopped", "pulumi up --stack dev --refresh"):
         assert part in said
     assert "draining" not in stack.up("--refresh").expect().output
     assert stack.ssh("n2", SHOW).split() == WANTED

@@ -3,7 +3,7 @@
 from collections.abc import Collection
 from typing import TYPE_CHECKING
 
-from metalswarm.features.closed_ports.files import HOME, Installed, files_digest
+from metalswarm.features.closed_ports.files import HOME, Installed, program_of
 from metalswarm.features.closed_ports.spec import ClosedPorts
 
 if TYPE_CHECKING:
@@ -22,10 +22,10 @@ def observe(ssh: Ssh) -> Installed:
     return Installed(True, digest, interface, tuple(entries.decode().splitlines()), learned)
 
 
-def install(ssh: Ssh, owner: str, spec: ClosedPorts, entries: Collection[str]) -> None:
+def install(ctx: object, ssh: Ssh, spec: ClosedPorts, entries: Collection[str]) -> None:
     ssh.check()
-    ssh.host.files[_FILES] = f"{files_digest(spec)} {spec.interface}".encode()
-    send_list(ssh, owner, entries)
+    ssh.host.files[_FILES] = f"{program_of(spec).digest} {spec.interface}".encode()
+    send_list(ssh, "", entries)
 
 
 def send_list(ssh: Ssh, owner: str, entries: Collection[str]) -> None:

@@ -1,18 +1,8 @@
 """The wrapper of runc on the hosts."""
 
 from metalswarm.deployment.objects import mounts_of
-from metalswarm.features.one_writer.plan import PATH, SCRIPT
+from metalswarm.features.one_writer.plan import PATH
 from tests.simulator.hosts import DATA
-
-
-def install(ssh):
-    ssh.check()
-    ssh.host.files[PATH] = SCRIPT.encode()
-
-
-def uninstall(ssh):
-    ssh.check()
-    del ssh.host.files[PATH]
 
 
 def must_wait(host, service, task):

@@ -3,25 +3,9 @@
 from typing import TYPE_CHECKING
 
 from metalswarm.features.watchdog.files import SCRIPT
-from metalswarm.features.watchdog.plan import State
 
 if TYPE_CHECKING:
-    from tests.simulator.connections import Ssh
     from tests.simulator.swarm import Swarm
-
-
-def read_state(ssh: Ssh) -> State:
-    return State.RUNNING if ssh.read(SCRIPT.installed) else State.MISSING
-
-
-def install(ssh: Ssh, deadline: object) -> None:
-    ssh.check()
-    ssh.host.files[SCRIPT.installed] = b"script"
-
-
-def uninstall(ssh: Ssh, deadline: object) -> None:
-    ssh.check()
-    del ssh.host.files[SCRIPT.installed]
 
 
 def retire_removed(swarm: Swarm) -> None:

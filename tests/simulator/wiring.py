@@ -22,7 +22,6 @@ from metalswarm.deployment.command import Answer
 from metalswarm.docker.api import DockerApi, EngineRefused
 from metalswarm.docker.spec import DAEMON_JSON, RECONFIGURED, WRITTEN, EngineStatus
 from metalswarm.errors import SILENT, Cancelled, HostError, HostFault
-from metalswarm.features.images.host import Host as ImageTimer
 from metalswarm.host.marker import Marker, MarkerState, read_marker
 from metalswarm.host.ready import write_claim
 from metalswarm.host.spec import ReadyResult, ReadyStatus
@@ -32,7 +31,7 @@ from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.swarm.tasks.task_errors import TaskErrors
 from metalswarm.volumes.stock.transfer import Transfer
 from metalswarm.wait import Pending, Run, wait_until
-from tests.simulator import closed_ports, docker, images, locks, one_writer, oom_protection, volumes, watchdog
+from tests.simulator import closed_ports, docker, locks, programs, volumes
 from tests.simulator.connections import BmcPool, Consul, Ssh, SshPool
 from tests.simulator.swarm import EPOCH, VERSION
 
@@ -68,7 +67,7 @@ for _path, _result in {
     "docker.packet_filter.find_lost_rules": None,
     "docker.runtime.bypassing_runtime": "",
     "features.backups.host.install_programs": None,
-    "features.one_writer.host.is_executable": True,
+    "features.oom_protection.host.adjust_running_agent": None,
     "features.closed_ports.remote.source_addresses": [],
     "features.upgrade.packages.left_over": [],
     "host.failure.find_failure": None,
@@ -84,17 +83,13 @@ _FUNCTIONS |= {
     "compose.normal_form.normalise_here": lambda source, outputs=None: json.loads(next(iter(source.files.values()))),
     "host.lock.try_lock": locks.try_lock,
     "consul.secrets.has_agent_token": lambda api, spec, secrets: spec.host in now.world.consul,
-    "features.one_writer.host.install": one_writer.install,
-    "features.one_writer.host.uninstall": one_writer.uninstall,
-    "features.oom_protection.host.install": oom_protection.install,
-    "features.oom_protection.host.uninstall": oom_protection.uninstall,
     "features.closed_ports.remote.install": closed_ports.install,
     "features.closed_ports.remote.observe": closed_ports.observe,
     "features.closed_ports.remote.remove": closed_ports.remove,
     "features.closed_ports.remote.send_list": closed_ports.send_list,
-    "features.watchdog.host.install": watchdog.install,
-    "features.watchdog.host.read_state": watchdog.read_state,
-    "features.watchdog.host.uninstall": watchdog.uninstall,
+    "host.installation.install_program": programs.install,
+    "host.installation.observe_program": programs.observe,
+    "host.installation.remove_program": programs.remove,
     "project.stack.open_stack": lambda stack=None: now.simulation.open_stack(),
     "project.stack.project_folder": Path.cwd,
     "runtime.command.saved_state._export": lambda owner: now.simulation.engine.export(),
@@ -459,8 +454,6 @@ def _replacements() -> list[tuple[Any, str, Any]]:
     return [
         *((module, name, new[id(old)]) for module in modules for name, old in vars(module).items() if id(old) in new),
         *((Transfer, name, method) for name, method in volumes.TRANSFER.items()),
-        (ImageTimer, "observe", images.observe),
-        (ImageTimer, "apply", images.apply),
         (Context, "ssh", property(lambda ctx: SshPool(now.world))),
         (Context, "bmcs", property(lambda ctx: BmcPool(now.world))),
         (import_module("metalswarm.features.backups.status"), "time", lambda: EPOCH + _time()),

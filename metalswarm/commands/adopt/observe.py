@@ -21,8 +21,7 @@ from metalswarm.features.floating import files as floating
 from metalswarm.features.https import files as https
 from metalswarm.features.images.host import kept_images
 from metalswarm.features.notify import tick as notify
-from metalswarm.features.one_writer import host as one_writer
-from metalswarm.features.one_writer.plan import State as WrapperState
+from metalswarm.features.one_writer.host import has_wrapper
 from metalswarm.features.private_network import files as private_network
 from metalswarm.features.private_network.wireguard import outer_addresses
 from metalswarm.host.archive import stamp_of
@@ -219,7 +218,7 @@ def see_host(ssh: Ssh, node: NodeState) -> HostState:
         manager=_manager(ssh),
         keys=_keys(ssh),
         kept_images=kept_images(ssh),
-        has_defaults=one_writer.read_state(ssh) in (WrapperState.INSTALLED, WrapperState.OUTDATED),
+        has_defaults=has_wrapper(ssh),
     )
 
 

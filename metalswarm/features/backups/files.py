@@ -12,17 +12,17 @@ from metalswarm.features.backups.login import Login
 from metalswarm.features.backups.scripts import REVISION, SCRIPTS, UNITS
 from metalswarm.features.backups.sealing import StateKeys
 from metalswarm.host.packages import PROXY
-from metalswarm.host.service import UNIT_FOLDER
+from metalswarm.host.program import HostProgram
 from metalswarm.settings.access import with_port
 from metalswarm.settings.sections.volume_backups import BackupRole, VolumeBackups
-from metalswarm.ssh.session import File
 from metalswarm.volumes.backups.backup_paths import FOLDER
 from metalswarm.volumes.decisions.snapshots import owner_of
 
+UNVERIFIED = f"{FOLDER}/unverified"
 _CONSUL = (BINARY, f"-http-addr=https://localhost:{HTTPS_PORT}", f"-ca-file={TLS_FOLDER}/ca.pem")
 
 
-def render_files(
+def render_program(
     stack: str,
     role: BackupRole,
     host: str,
@@ -30,8 +30,8 @@ def render_files(
     login: Login,
     folder: str = FOLDER,
     keys: StateKeys | None = None,
-) -> list[File]:
-    """Return the files of a host.
+) -> HostProgram:
+    """Declare the backups of a host. `backup.sh start` chooses the units that run there.
 
     :param stack: `project/stack`, for the tag of each snapshot.
     :param keys: only for a manager that backs up the cluster's state.
@@ -81,10 +81,16 @@ def render_files(
         **_state_files(keys),
         "settings": "\n".join([*settings, ""]),
     }
-    return [
-        *(File(f"{folder}/{name}", text, 0o600) for name, text in texts.items()),
-        *(File(f"{UNIT_FOLDER}/{name}", text, 0o644) for name, text in UNITS.items()),
-    ]
+    return HostProgram(
+        files={f"{folder}/{name}": text for name, text in texts.items()},
+        units=UNITS,
+        commands=commands_of(role),
+        unfinished_mark=UNVERIFIED,
+    )
+
+
+def commands_of(role: BackupRole) -> tuple[str, ...]:
+    return "restic", "rsync", "tar", *(["rclone"] if role.keeps else []), *(["openssl"] if role.state else [])
 
 
 def _state_files(keys: StateKeys | None) -> dict[str, str]:

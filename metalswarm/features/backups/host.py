@@ -1,17 +1,15 @@
 """The volume backups on a host: restic, the timers, and the repository of a keeper."""
 
 import re
-from collections.abc import Collection, Sequence
+from collections.abc import Collection
 from contextlib import ExitStack
-from functools import partial
-from itertools import pairwise
 from urllib.parse import urlsplit
 
 from metalswarm.advice import on_host
-from metalswarm.cluster.verdict import Difference
 from metalswarm.context import Context
 from metalswarm.docker.data import data_folder
 from metalswarm.errors import HostError, HostFault
+from metalswarm.features.backups.files import UNVERIFIED, commands_of
 from metalswarm.features.backups.guard import guard_host, guard_silent_keeper, guard_update
 from metalswarm.features.backups.history import CONFIG, FORMER_LOGIN, LOGIN, UNFILLED, History, histories
 from metalswarm.features.backups.history_plan import consent_to_end
@@ -21,10 +19,12 @@ from metalswarm.features.backups.plan import gets_history
 from metalswarm.features.backups.reach import prove_reach
 from metalswarm.features.backups.roles import is_in_service
 from metalswarm.features.backups.scripts import SCRIPTS
-from metalswarm.features.backups.staging import files_of, passwords_of, staged
+from metalswarm.features.backups.staging import passwords_of, program_of, staged
 from metalswarm.features.contract import OnHost
-from metalswarm.host.package_managers import packages_of
+from metalswarm.host.installation import files_of, install_missing, missing_commands, observe_program
+from metalswarm.host.program import ProgramState
 from metalswarm.host.script import HostScript
+from metalswarm.host.service import unit_files
 from metalswarm.locks import cluster_lock
 from metalswarm.settings.access import Access
 from metalswarm.settings.sections.docker import DATA_ROOT
@@ -33,36 +33,26 @@ from metalswarm.settings.spec import Fleet
 from metalswarm.ssh.session import File, Ssh
 from metalswarm.volumes.backups.backup_paths import FOLDER, REPOSITORY, SCRIPT
 from metalswarm.volumes.backups.repositories import BACKUP, read_log
-from metalswarm.wait import Deadline
 
-_UNVERIFIED = f"{FOLDER}/unverified"
 _FOREIGN = "the repository has another password"
 
 
-class Host(OnHost[BackupRole, Sequence[Difference]]):
-    def observe(self) -> Sequence[Difference]:
-        differs = partial(Difference, "volume backups")
+class Host(OnHost[BackupRole, ProgramState]):
+    def observe(self) -> ProgramState:
         if self.spec is None:
-            return [differs("installed", "none")] if self.change.expected and self.ssh.read(SCRIPT) else []
-        files = files_of(self.ctx, self.spec, self.host)
-        unverified, *contents = self.ssh.read_all(_UNVERIFIED, *(file.path for file in files))
-        if not any(contents):
-            return [differs("none", "installed")]
-        other = [file.path for file, has in zip(files, contents, strict=True) if has != str(file.content).encode()]
-        if other:
-            return [differs(f"other content in {', '.join(other)}")]
-        if unverified is not None:
-            return [differs("their setup has not finished")]
-        what = "cannot read its volume backups"
-        faults = BACKUP.run(self.ssh, "observe", what=what, next_step=read_log(self.host)).splitlines()
-        return [differs(fault) for fault in faults]
+            return ProgramState(self.change.expected and bool(self.ssh.read(SCRIPT)))
+        state = observe_program(self.ssh, program_of(self.ctx, self.spec, self.host))
+        if not state.exists or state.faults:
+            return state
+        faults = BACKUP.run(self.ssh, "observe", what="cannot read its volume backups", next_step=read_log(self.host))
+        return ProgramState(True, tuple(faults.splitlines()))
 
     def prepare(self) -> None:
         """Open a URL while the timer still has its working settings."""
         if not (role := self.spec):
             return
         try:
-            install_programs(self.ssh, self.ctx.run.deadline(self.ctx.fleet.deadlines.packages), role)
+            install_programs(self.ctx, self.ssh, role)
         except HostError as error:
             if error.fault is HostFault.NOT_READY:
                 off = consent_to_end(self.ctx.fleet.clusters[role.cluster])
@@ -93,7 +83,7 @@ class Host(OnHost[BackupRole, Sequence[Difference]]):
         may_have_kept = self.change.doubt or self.change.old is None or self.change.old.keeps
         if may_have_kept and not role.keeps and history.is_on(self.ssh):
             self._retire(history)
-        self.ssh.remove(UNFILLED, _UNVERIFIED)
+        self.ssh.remove(UNFILLED, UNVERIFIED)
 
     def before_drain(self) -> None:
         """Hand over the backups of a host that leaves, while the keepers' firewalls still admit it."""
@@ -118,10 +108,12 @@ class Host(OnHost[BackupRole, Sequence[Difference]]):
     def _install(self, role: BackupRole) -> None:
         if self.change.old and self.change.old.cluster != role.cluster:
             guard_host(self.ctx, self.access, role.cluster)
-        marks = [_UNVERIFIED]
+        marks = [UNVERIFIED]
         if gets_history(self.change.old, role) or (role.keeps and self.ssh.read(CONFIG) is None):
             marks.append(UNFILLED)
-        self.ssh.write_all([*(File(path, "", 0o600) for path in marks), *files_of(self.ctx, role, self.host)])
+        # Only written, because `backup.sh start` reloads systemd, and a keeper must open its repository before that.
+        program = program_of(self.ctx, role, self.host)
+        self.ssh.write_all([*(File(path, "", 0o600) for path in marks), *files_of(program), *unit_files(program.units)])
         if role.keeps:
             self._open(role, BACKUP)
         self.ctx.shared(Erasures).pending.discard(self.host)
@@ -224,13 +216,10 @@ def _url_beside(url: str, name: str) -> str:
 _OLDEST = {"restic": (0, 14), "rclone": (1, 54)}
 
 
-def install_programs(ssh: Ssh, deadline: Deadline, role: BackupRole) -> None:
+def install_programs(ctx: Context, ssh: Ssh, role: BackupRole) -> None:
     """Install the missing programs, and refuse those that are too old."""
-    names = ("restic", "rsync", "tar", *(["rclone"] if role.keeps else []), *(["openssl"] if role.state else []))
-    missing = ssh.script('for name; do command -v "$name" >/dev/null || echo "$name"; done', *names).stdout.split()
-    # Each installation refreshes the package lists, so it takes the next package along.
-    for name, following in pairwise([*missing, ""]):
-        packages_of(ssh).ensure(name, "*", deadline, pin=False, along=following)
+    names = commands_of(role)
+    install_missing(ctx, ssh, missing_commands(ssh, names))
     for name in names:
         if name in _OLDEST:
             check_version(ssh.access.host, name, ssh.run([name, "version"]).stdout)

@@ -1,24 +1,21 @@
 """Decisions about the volume backups of a host."""
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping
 
 from metalswarm.actions import Line
-from metalswarm.cluster.verdict import Difference
 from metalswarm.compose.previews.changes import Plans, StacksUpdate
 from metalswarm.compose.services.volumes import is_pin
 from metalswarm.features.backups.history_plan import consent_to_drop
 from metalswarm.features.backups.scripts import REVISION
-from metalswarm.features.contract import Feature, Plan
+from metalswarm.features.program_plan import ProgramFeature
 from metalswarm.settings.sections.volume_backups import BackupRole, VolumeBackups
 from metalswarm.settings.spec import Fleet
 from metalswarm.volumes.previews.announce import consumers_of
 
 
-class Backups(Feature[BackupRole, Sequence[Difference]]):
-    """A host reports its own differences, because its files are compared with secrets."""
-
+class Backups(ProgramFeature[BackupRole]):
     name = "backups"
-    removable = True
+    subject = "volume backups"
     first_revision = "pinned directories are backed up from now on, which briefly pauses their services"
     spec_type = BackupRole
     revision = REVISION
@@ -49,9 +46,6 @@ class Backups(Feature[BackupRole, Sequence[Difference]]):
             if names := sorted(_saved_volumes(update.now, wanted) - known):
                 volumes = f"volume{'s' * (len(names) > 1)} {', '.join(names)}"
                 yield Line(f"{new.clusters[id_].name}: backups of {volumes} go to {', '.join(wanted.to)}")
-
-    def plan(self, spec: BackupRole | None, seen: Sequence[Difference]) -> Plan:
-        return Plan(tuple(seen))
 
     def refusals(self, old: Fleet, new: Fleet, erased: Collection[str]) -> Iterator[str]:
         """Refuse installations that would erase all backups of a cluster."""

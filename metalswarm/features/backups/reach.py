@@ -7,7 +7,7 @@ from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault
 from metalswarm.features.backups.peers import connect_briefly, lasting_hosts
 from metalswarm.features.backups.plan import FEATURE
-from metalswarm.features.backups.staging import files_of
+from metalswarm.features.backups.staging import program_of
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.sections.volume_backups import BackupRole
 from metalswarm.ssh.session import Ssh
@@ -50,7 +50,7 @@ def _if_set_up(ctx: Context, host: str) -> Ssh | None:
     role, access = FEATURE.spec(ctx.fleet, host), lasting_hosts(ctx, [host]).get(host)
     if role is None or access is None:
         return None
-    (settings,) = (str(file.content) for file in files_of(ctx, role, host) if file.path == f"{FOLDER}/settings")
+    settings = str(program_of(ctx, role, host).files[f"{FOLDER}/settings"])
     try:
         ssh = connect_briefly(ctx, access)
         return ssh if ssh.read(f"{FOLDER}/applied") == settings.encode() else None

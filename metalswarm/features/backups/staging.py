@@ -7,10 +7,12 @@ from threading import Event
 
 from metalswarm.context import Context
 from metalswarm.errors import MetalError
-from metalswarm.features.backups.files import render_files
+from metalswarm.features.backups.files import render_program
 from metalswarm.features.backups.keys import repository_password
 from metalswarm.features.backups.login import read_login
 from metalswarm.features.backups.sealing import StateKeys
+from metalswarm.host.installation import files_of
+from metalswarm.host.program import HostProgram
 from metalswarm.host.script import HostScript
 from metalswarm.settings.sections.volume_backups import BackupRole
 from metalswarm.ssh.session import File, Ssh
@@ -19,10 +21,10 @@ from metalswarm.volumes.backups.repositories import BACKUP
 from metalswarm.wait import LOOK_SECONDS
 
 
-def files_of(ctx: Context, role: BackupRole, host: str, folder: str = FOLDER) -> list[File]:
+def program_of(ctx: Context, role: BackupRole, host: str, folder: str = FOLDER) -> HostProgram:
     login = read_login(ctx.credentials, role.settings.credentials)
     keys = StateKeys.derive(ctx.credentials.seeds(), role.cluster, role.state) if role.state else None
-    return render_files(ctx.fleet.owner, role, host, ctx.credentials.seed(role.seed_number), login, folder, keys)
+    return render_program(ctx.fleet.owner, role, host, ctx.credentials.seed(role.seed_number), login, folder, keys)
 
 
 def seeds_of(ctx: Context, role: BackupRole) -> list[bytes]:
@@ -43,7 +45,7 @@ def staged(ctx: Context, ssh: Ssh, role: BackupRole, purpose: str, **texts: str)
     """
     folder = f"/run/metalswarm-backup-{purpose}"
     role = replace(role, state=None)  # it may be the role of a manager, and this host a worker
-    files = [file for file in files_of(ctx, role, ssh.access.host, folder) if file.path.startswith(folder)]
+    files = files_of(program_of(ctx, role, ssh.access.host, folder))
     files += [File(f"{folder}/{name}", text, 0o600) for name, text in texts.items()]
     try:
         ssh.write_all(files)

@@ -1,11 +1,11 @@
 """The script, the units and the fixed rules of the closed ports, and the script's answers. No I/O."""
 
-import hashlib
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from metalswarm.compose.consul import API_PORT
 from metalswarm.features.closed_ports.spec import BMC, ClosedPorts
 from metalswarm.features.firewall.spec import PORTAINER_PORT, SWARM_PORT
+from metalswarm.host.program import HostProgram
 from metalswarm.host.script import HostScript
 
 SCRIPT = HostScript.load(__package__, "closed_ports.sh")
@@ -47,6 +47,7 @@ WantedBy=docker.service
 """
 
 UNITS = {AT_BOOT: _AT_BOOT, FOLLOWER: _FOLLOWER}
+PROGRAM = HostProgram(units=UNITS, enabled=(AT_BOOT, FOLLOWER), remover=SCRIPT)
 
 # The table `mangle` comes before the rules of ufw, firewalld and Docker, and none of them writes to it. The chains only
 # drop or return, so every other packet meets those rules as before. The script inserts the rules for addresses.
@@ -102,15 +103,15 @@ def _to(port: str) -> str:
     return "-p {1} --dport {0}".format(*port.split("/"))
 
 
-def files_digest(spec: ClosedPorts) -> str:
-    return hashlib.sha256("".join((SCRIPT.text, render_rules(spec), *UNITS.values())).encode()).hexdigest()
+def program_of(spec: ClosedPorts) -> HostProgram:
+    return replace(PROGRAM, files={f"{HOME}/closed_ports.sh": SCRIPT.text, f"{HOME}/rules": render_rules(spec)})
 
 
 @dataclass(frozen=True)
 class Installed:
     """The answer to `observe`.
 
-    :ivar files: compare :func:`files_digest`.
+    :ivar files: compare the digest of :func:`program_of`.
     :ivar interface: the one that it was given.
     :ivar entry: the lines of its list, like `member 10.77.0.11`.
     :ivar learned: the addresses of the other nodes that its swarm has.

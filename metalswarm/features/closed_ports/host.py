@@ -4,25 +4,26 @@ from metalswarm.context import Context
 from metalswarm.features.closed_ports import remote
 from metalswarm.features.closed_ports.files import Installed
 from metalswarm.features.closed_ports.members import Members, check_sources
-from metalswarm.features.closed_ports.plan import Seen, compare, compare_list
+from metalswarm.features.closed_ports.plan import compare, compare_list
 from metalswarm.features.closed_ports.spec import ClosedPorts, bmc_entries
 from metalswarm.features.contract import MemberChange, OnHost
+from metalswarm.host.program import ProgramState
 from metalswarm.settings.spec import Fleet
 
 
-class Host(OnHost[ClosedPorts, Seen]):
+class Host(OnHost[ClosedPorts, ProgramState]):
     _found = Installed()
 
-    def observe(self) -> Seen:
+    def observe(self) -> ProgramState:
         spec, fleet = self.spec, self.ctx.fleet
         if spec or self.change.expected:
             self._found = remote.observe(self.ssh)
         if not (spec and spec.enabled and self._found.installed):
-            return Seen(self._found.installed)
+            return ProgramState(self._found.installed)
         faults = [*compare(spec, self._found)]
         if cluster := self.host in fleet.hosts and fleet.hosts[self.host].cluster:
             faults += compare_list(fleet, cluster, self.ctx.saved_members(), self._found)
-        return Seen(True, tuple(faults))
+        return ProgramState(True, tuple(faults))
 
     def prepare(self) -> None:
         if self.spec and self.spec.enabled:

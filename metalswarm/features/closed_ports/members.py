@@ -35,7 +35,7 @@ class Members(MemberLists):
 
     def install(self, ctx: Context, ssh: Ssh, spec: ClosedPorts) -> None:
         with self._sending(ctx, ssh) as leaving:
-            remote.install(ssh, ctx.fleet.owner, spec, self._entries(ctx, ssh.access.host, leaving))
+            remote.install(ctx, ssh, spec, self._entries(ctx, ssh.access.host, leaving))
 
     def admit_changed(self, ctx: Context, change: MemberChange) -> None:
         """Contact the members only if the cluster gets new addresses, or if a running member gets the feature.

@@ -1,35 +1,25 @@
 """Decisions about the closed ports of a host."""
 
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass
 
 from metalswarm.actions import Line
-from metalswarm.cluster.verdict import Difference
 from metalswarm.compose.previews.changes import StacksUpdate
-from metalswarm.features.closed_ports.files import SCRIPT, UNITS, Installed, files_digest, render_rules
+from metalswarm.features.closed_ports.files import Installed, program_of
 from metalswarm.features.closed_ports.spec import NAME, ClosedPorts, addresses_in, bmc_entries, member_entries
-from metalswarm.features.contract import Feature, Member, Plan
-from metalswarm.host.script import revision_of
+from metalswarm.features.contract import Member, Plan
+from metalswarm.features.program_plan import ProgramFeature
+from metalswarm.host.program import ProgramState
 from metalswarm.settings.spec import Fleet
 
-_SUBJECT = "closed ports"
 # It gets each kind of rule, so any change of their text gives a new revision.
 _SAMPLE = ClosedPorts(True, ("2377/tcp", "1/udp"), ("8501/tcp", "9443/tcp"), ("3/tcp",), (), ("::1",), ("::2",))
 
 
-@dataclass(frozen=True)
-class Seen:
-    """The rules on a host, compared with its spec."""
-
-    installed: bool = False
-    faults: tuple[str, ...] = ()
-
-
-class ClosedPortsFeature(Feature[ClosedPorts, Seen]):
+class ClosedPortsFeature(ProgramFeature[ClosedPorts]):
     name = NAME
-    removable = True
+    subject = "closed ports"
     spec_type = ClosedPorts
-    revision = revision_of(SCRIPT.text, render_rules(_SAMPLE), *UNITS.values())
+    revision = program_of(_SAMPLE).revision
 
     def describe(self, old: ClosedPorts | None, new: ClosedPorts | None, *, first: bool) -> Line | None:
         """Leave the default to the lines of a join or departure. Other features name the ports that they add."""
@@ -54,12 +44,8 @@ class ClosedPortsFeature(Feature[ClosedPorts, Seen]):
                 if id_ in old.clusters and {*old.clusters[id_].hosts} == {*cluster.hosts}:
                     yield Line(f"{cluster.name}: its hosts get the new list of BMCs that containers must not reach")
 
-    def plan(self, spec: ClosedPorts | None, seen: Seen) -> Plan:
-        if not (spec and spec.enabled):
-            return Plan((Difference(_SUBJECT, "installed", "none"),) if seen.installed else ())
-        if not seen.installed:
-            return Plan((Difference(_SUBJECT, "none", "installed"),))
-        return Plan(tuple(Difference(_SUBJECT, fault) for fault in seen.faults))
+    def plan(self, spec: ClosedPorts | None, seen: ProgramState) -> Plan:
+        return super().plan(spec if spec and spec.enabled else None, seen)
 
 
 def _exceptions(spec: ClosedPorts) -> str:
@@ -70,7 +56,7 @@ def _exceptions(spec: ClosedPorts) -> str:
 def compare(spec: ClosedPorts, found: Installed) -> Iterator[str]:
     """Yield the differences between the files and rules of a host and its spec."""
     yield from found.fault
-    if found.files != files_digest(spec) or found.interface != spec.interface:
+    if found.files != program_of(spec).digest or found.interface != spec.interface:
         yield "their rules, script or units differ from the configuration"
 
 

@@ -4,12 +4,12 @@ from collections.abc import Collection
 
 from metalswarm.context import Context
 from metalswarm.docker.package import ensure_modules
-from metalswarm.features.closed_ports.files import HOME, SCRIPT, UNITS, Installed, render_rules
+from metalswarm.features.closed_ports.files import PROGRAM, SCRIPT, Installed, program_of
 from metalswarm.features.closed_ports.spec import ClosedPorts
+from metalswarm.host.installation import install_missing, install_program, remove_program
 from metalswarm.host.package_managers import packages_of
-from metalswarm.host.service import ensure_units, remove_unit
 from metalswarm.ssh.server_end import client_address
-from metalswarm.ssh.session import File, Ssh
+from metalswarm.ssh.session import Ssh
 
 # Docker may not answer several requests, and a name server another.
 _SECONDS = 180
@@ -25,20 +25,18 @@ def source_addresses(ssh: Ssh, interface: str, members: Collection[str]) -> list
 
 
 def install_programs(ctx: Context, ssh: Ssh, found: Installed) -> None:
-    deadline = ctx.run.deadline(ctx.fleet.deadlines.packages)
     if found.is_rhel:
-        ensure_modules(ssh, packages_of(ssh), deadline)
+        ensure_modules(ssh, packages_of(ssh), ctx.run.deadline(ctx.fleet.deadlines.packages))
     if found.missing:
-        packages_of(ssh).ensure(found.missing, "*", deadline, pin=False)
+        install_missing(ctx, ssh, [found.missing])
 
 
-def install(ssh: Ssh, owner: str, spec: ClosedPorts, entries: Collection[str]) -> None:
+def install(ctx: Context, ssh: Ssh, spec: ClosedPorts, entries: Collection[str]) -> None:
     """Close the ports. The workstation that does so still reaches the APIs."""
-    files = [File(f"{HOME}/closed_ports.sh", SCRIPT.text, 0o600), File(f"{HOME}/rules", render_rules(spec), 0o600)]
-    ensure_units(ssh, UNITS, files, enabled=[*UNITS])
+    install_program(ctx, ssh, program_of(spec))
     SCRIPT.run(
         ssh,
-        *("install", owner, _workstation(ssh), spec.interface),
+        *("install", ctx.fleet.owner, _workstation(ssh), spec.interface),
         what="the cluster's ports could not be closed with iptables",
         next_step="check that the host's kernel has the table `mangle` and the match `conntrack`; after an upgrade of "
         "the kernel, reboot the host. To leave the ports open, set `closed_ports: {enabled: false}` in the stack file",
@@ -58,8 +56,7 @@ def admit_workstation(ssh: Ssh, owner: str) -> None:
 
 
 def remove(ctx: Context, ssh: Ssh) -> None:
-    remove_unit(ssh, *UNITS, deadline=ctx.run.deadline(ctx.fleet.deadlines.ready))
-    SCRIPT.run(ssh, "remove")
+    remove_program(ctx, ssh, PROGRAM)
 
 
 def _workstation(ssh: Ssh) -> str:

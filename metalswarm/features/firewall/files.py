@@ -1,8 +1,8 @@
 """The script and the units of the firewall, and the script's answers. No I/O."""
 
-import hashlib
 from dataclasses import dataclass
 
+from metalswarm.host.program import HostProgram
 from metalswarm.host.script import HostScript
 
 SCRIPT = HostScript.load(__package__, "firewall.sh")
@@ -44,7 +44,8 @@ WantedBy=docker.service
 """
 
 UNITS = {"metalswarm-firewall.service": _AT_BOOT, "metalswarm-firewall-ports.service": _WITH_DOCKER}
-FILES_DIGEST = hashlib.sha256("".join((SCRIPT.text, *UNITS.values())).encode()).hexdigest()
+PROGRAM = HostProgram(files={PATH: SCRIPT.text}, units=UNITS, remover=SCRIPT)
+"""The script enables the units, once it has checked the first rules."""
 
 
 @dataclass(frozen=True)
@@ -52,7 +53,7 @@ class Installed:
     """The answer to `observe`.
 
     :ivar rules: SHA-256 of the confirmed rules; empty before the first ones.
-    :ivar files: compare :data:`FILES_DIGEST`.
+    :ivar files: compare the digest of :data:`PROGRAM`.
     """
 
     installed: bool = False

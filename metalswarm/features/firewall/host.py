@@ -3,15 +3,13 @@
 from metalswarm.context import Context
 from metalswarm.errors import SILENT, HostError, HostFault
 from metalswarm.features.contract import MemberChange, OnHost
-from metalswarm.features.firewall.files import PATH, SCRIPT, UNITS, Confirmation, Installed, Survey
+from metalswarm.features.firewall.files import PROGRAM, SCRIPT, Confirmation, Installed, Survey
 from metalswarm.features.firewall.members import Members, check_interface
 from metalswarm.features.firewall.plan import FEATURE, closed_listeners, objections
 from metalswarm.features.firewall.rules import render_rules
 from metalswarm.features.firewall.spec import FirewallSpec
 from metalswarm.host.firewall import check_ports, needed_ports
-from metalswarm.host.package_managers import packages_of
-from metalswarm.host.service import ensure_units, remove_unit
-from metalswarm.ssh.session import File
+from metalswarm.host.installation import install_missing, install_program, remove_program
 
 
 class Host(OnHost[FirewallSpec, Installed]):
@@ -40,16 +38,15 @@ class Host(OnHost[FirewallSpec, Installed]):
             ctx.run.progress(f"{self.host}: {closes}")
             self.warnings = [f"{closes}\n  next: if others need a port, add it to `firewall.ports` in the stack file"]
         if not survey.has_nft:
-            packages_of(ssh).ensure("nftables", "*", ctx.run.deadline(ctx.fleet.deadlines.packages), pin=False)
+            install_missing(ctx, ssh, ["nftables"])
 
     def apply(self) -> str:
         ctx, ssh = self.ctx, self.ssh
         if self.spec is None:
-            remove_unit(ssh, *UNITS, deadline=ctx.run.deadline(ctx.fleet.deadlines.ready))
-            SCRIPT.run(ssh, "remove")
+            remove_program(ctx, ssh, PROGRAM)
             return ""
         if self._needs_rules:
-            ensure_units(ssh, UNITS, [File(PATH, SCRIPT.text, 0o600)])
+            install_program(ctx, ssh, PROGRAM)
         ctx.shared(Members).send(ctx, ssh)
         if self._needs_rules:
             self._try(render_rules(self.spec))

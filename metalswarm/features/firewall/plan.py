@@ -10,7 +10,7 @@ from metalswarm.advice import on_host
 from metalswarm.cluster.verdict import Difference
 from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.features.contract import Feature, Plan
-from metalswarm.features.firewall.files import FILES_DIGEST, Installed, Survey
+from metalswarm.features.firewall.files import PROGRAM, Installed, Survey
 from metalswarm.features.firewall.published import describe_ports, firewalls_of
 from metalswarm.features.firewall.rules import render_rules
 from metalswarm.features.firewall.spec import BOOT_PORTS, NAME, FirewallSpec, covers, digest
@@ -28,7 +28,7 @@ class Firewall(Feature[FirewallSpec, Installed]):
     removable = True
     first_revision = "ports that are published in host mode are opened by IPv6, to the same clients as by IPv4"
     spec_type = FirewallSpec
-    revision = revision_of(FILES_DIGEST, render_rules(_SAMPLE))
+    revision = revision_of(PROGRAM.digest, render_rules(_SAMPLE))
 
     def describe(self, old: FirewallSpec | None, new: FirewallSpec | None, *, first: bool) -> Line | None:
         if new is None:
@@ -73,7 +73,7 @@ class Firewall(Feature[FirewallSpec, Installed]):
         rules = [*seen.fault]
         if seen.rules != hashlib.sha256(render_rules(spec).encode()).hexdigest():
             rules.append("its rules differ from the configuration")
-        if seen.files != FILES_DIGEST:
+        if seen.files != PROGRAM.digest:
             rules.append("its script or units differ from this release's files")
         members = [] if digest(seen.member) == spec.peers else ["its members differ from the cluster's hosts"]
         return Plan(tuple(Difference("firewall", line) for line in (*rules, *members)), trial=bool(rules))

@@ -1,9 +1,10 @@
 """The files of the floating address on a host."""
 
-import hashlib
 import shlex
+from dataclasses import replace
 
 from metalswarm.features.floating.spec import FloatingSpec
+from metalswarm.host.program import HostProgram
 from metalswarm.host.script import HostScript
 
 HOME, UNIT = "/etc/metalswarm-floating", "metalswarm-floating.service"
@@ -41,6 +42,14 @@ UNITS = {
     # A check that connects while the engine stops would otherwise start it again. Restarts keep their connections.
     "docker.socket.d/metalswarm-floating.conf": "[Socket]\nFlushPending=yes\n",
 }
+PROGRAM = HostProgram(
+    modes={f"{HOME}/floating.sh": 0o700},
+    units=UNITS,
+    enabled=(UNIT,),
+    packages=("keepalived", "nftables", "iputils-arping", "conntrack", "curl"),
+    dnf_packages=("keepalived", "nftables", "iputils", "conntrack-tools"),
+    remover=SCRIPT,
+)
 
 
 def render_settings(spec: FloatingSpec) -> str:
@@ -48,5 +57,5 @@ def render_settings(spec: FloatingSpec) -> str:
     return "".join(f"{name}={shlex.quote(' '.join(map(str, words)))}\n" for name, words in values.items())
 
 
-def digest(spec: FloatingSpec) -> str:
-    return hashlib.sha256((render_settings(spec) + SCRIPT.text + "".join(UNITS.values())).encode()).hexdigest()
+def program_of(spec: FloatingSpec) -> HostProgram:
+    return replace(PROGRAM, files={f"{HOME}/settings": render_settings(spec), f"{HOME}/floating.sh": SCRIPT.text})

@@ -1,20 +1,14 @@
 """The floating address on a host."""
 
-from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault
 from metalswarm.features.contract import OnHost
 from metalswarm.features.floating.answers import Candidate, Survey
-from metalswarm.features.floating.files import HOME, SCRIPT, UNIT, UNITS, render_settings
+from metalswarm.features.floating.files import PROGRAM, SCRIPT, program_of
 from metalswarm.features.floating.handover import hand_over, resume
 from metalswarm.features.floating.peers import ask_hosts
 from metalswarm.features.floating.plan import objection
 from metalswarm.features.floating.spec import FloatingSpec, candidates
-from metalswarm.host.package_managers import Apt, packages_of
-from metalswarm.host.service import ensure_units, remove_unit
-from metalswarm.ssh.session import File, Ssh
-
-_APT = ("keepalived", "nftables", "iputils-arping", "conntrack", "curl")
-_DNF = ("keepalived", "nftables", "iputils", "conntrack-tools")
+from metalswarm.host.installation import install_packages, install_program, remove_program
 
 
 class Host(OnHost[FloatingSpec, Candidate]):
@@ -30,7 +24,7 @@ class Host(OnHost[FloatingSpec, Candidate]):
         if self.spec is None:
             return
         ctx, address = self.ctx, self.spec.address
-        install_packages(ctx, self.ssh)
+        install_packages(ctx, self.ssh, PROGRAM)
         if self._seen.address == address:
             return
         survey, cluster = SCRIPT.ask(self.ssh, Survey, "survey", address), ctx.fleet.hosts[self.host].cluster or ""
@@ -51,15 +45,10 @@ class Host(OnHost[FloatingSpec, Candidate]):
         ctx, ssh, spec = self.ctx, self.ssh, self.spec
         if self._seen.installed and (spec is None or self._seen.address != spec.address):
             hand_over(ctx, ssh, ctx.fleet.deadlines.drain)  # its successor may still be joining
-            remove_unit(ssh, UNIT, deadline=ctx.run.deadline(ctx.fleet.deadlines.ready))
-            SCRIPT.run(ssh, "remove")
+            remove_program(ctx, ssh, PROGRAM)
         if spec:
             # The check reads the settings each time, so keepalived keeps running.
-            files = [
-                File(f"{HOME}/floating.sh", SCRIPT.text, 0o700),
-                File(f"{HOME}/settings", render_settings(spec), 0o600),
-            ]
-            ensure_units(ssh, UNITS, files, enabled=[UNIT])
+            install_program(ctx, ssh, program_of(spec))
         return ""
 
     def verify(self) -> None:
@@ -71,9 +60,3 @@ class Host(OnHost[FloatingSpec, Candidate]):
 
     def after_return(self) -> None:
         resume(self.ctx, self.ssh)
-
-
-def install_packages(ctx: Context, ssh: Ssh) -> None:
-    packages = packages_of(ssh)
-    for name in _APT if isinstance(packages, Apt) else _DNF:
-        packages.ensure(name, "*", ctx.run.deadline(ctx.fleet.deadlines.packages), pin=False)

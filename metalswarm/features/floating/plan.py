@@ -9,7 +9,7 @@ from metalswarm.cluster.verdict import Difference
 from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.features.contract import Feature, Plan
 from metalswarm.features.floating.answers import Candidate, Survey
-from metalswarm.features.floating.files import SCRIPT, UNITS, digest
+from metalswarm.features.floating.files import SCRIPT, UNITS, program_of
 from metalswarm.features.floating.spec import ADMIT_VRRP, NAME, FloatingSpec, candidates, is_usable
 from metalswarm.host.script import revision_of
 from metalswarm.settings.spec import Fleet
@@ -64,7 +64,7 @@ def _differences(spec: FloatingSpec | None, host: Candidate) -> Iterator[Differe
         yield differs(host.address or "none", spec.address)
     else:
         yield from map(differs, host.fault)
-        if host.files != digest(spec):
+        if host.files != program_of(spec).digest:
             yield differs("its files differ from the configuration")
         if host.has_rival:
             yield differs("a second machine holds it")

@@ -15,7 +15,7 @@ from metalswarm.features.https.spec import HttpsRole
 from metalswarm.host.artifact import fetch_artifact
 from metalswarm.host.download import CannotRun
 from metalswarm.host.download_tools import ensure_download_tools
-from metalswarm.host.package_managers import packages_of
+from metalswarm.host.installation import install_missing, missing_commands
 from metalswarm.host.script import revision_of
 from metalswarm.settings.secrets.credentials import correction
 from metalswarm.ssh.session import File, Ssh
@@ -28,7 +28,6 @@ RELEASE = {
 }
 """The official release that the advice names."""
 
-_MISSING = 'for name; do command -v "$name" >/dev/null || echo "$name"; done'
 _REHEARSE = """trap 'rm -rf "$1"' EXIT; python3 -IS "$1" rehearse"""
 _DISCARD = 'grep -qsF "$1" "$2" || rm -rf "$(dirname "$1")"'
 _PRUNE = 'for old in "$1"/*; do [ "$old/lego" = "$2" ] || rm -rf "$old"; done'
@@ -39,13 +38,13 @@ def lego_path(role: HttpsRole) -> str:
     return f"{LEGO_FOLDER}/{revision_of(*map(str, asdict(role.lego).values()))}/lego" if role.lego else "lego"
 
 
-def missing_programs(ssh: Ssh, role: HttpsRole) -> list[str]:
-    return ssh.script(_MISSING, lego_path(role), "openssl", "python3").stdout.split()
+def commands_of(role: HttpsRole) -> tuple[str, ...]:
+    return lego_path(role), "openssl", "python3"
 
 
 def provide_lego(ctx: Context, ssh: Ssh, role: HttpsRole, settings: Settings) -> None:
     """Install the missing programs, and refuse a lego that cannot order. The certificate service stays as it is."""
-    for name in missing_programs(ssh, role):
+    for name in missing_commands(ssh, commands_of(role)):
         if not name.startswith(LEGO_FOLDER):
             _install_package(ctx, ssh, role, name)
     if role.lego:
@@ -84,7 +83,7 @@ def _choose_release(cluster: str) -> str:
 
 def _install_package(ctx: Context, ssh: Ssh, role: HttpsRole, name: str) -> None:
     try:
-        packages_of(ssh).ensure(name, "*", ctx.run.deadline(ctx.fleet.deadlines.packages), pin=False)
+        install_missing(ctx, ssh, [name])
     except HostError as error:
         if name == "lego" and error.seen == "no such package":
             error.what = "the distribution has no package for the ACME client lego"

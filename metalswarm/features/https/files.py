@@ -3,6 +3,7 @@
 import json
 
 from metalswarm.compose.syntax.names import PROXY_DIRECTORY
+from metalswarm.host.program import HostProgram
 from metalswarm.host.python_program import PythonProgram
 from metalswarm.host.script import HostScript
 
@@ -18,7 +19,7 @@ PYTHON = PythonProgram("metalswarm.features.https.program.main")
 _API_ROUTER = {"rule": "PathPrefix(`/api`)", "entryPoints": ["metalswarm"], "service": "api@internal"}
 PROXY_FILES = {f"{PROXY_DIRECTORY}/api.yml": json.dumps({"http": {"routers": {"metalswarm-api": _API_ROUTER}}})}
 """The route to Traefik's API. Its entry point listens only on the loopback address of the proxy's container."""
-UNITS = {
+_UNITS = {
     "metalswarm-https-renew.timer": """\
 [Unit]
 Description=Look for missing and due HTTPS certificates every minute
@@ -74,3 +75,13 @@ SyslogLevel=notice
 LogLevelMax=notice
 """,
 }
+PROGRAM = HostProgram(
+    files={COMMAND.installed: COMMAND.text, **PROXY_FILES},
+    modes={COMMAND.installed: 0o755},
+    directory=HOME,
+    python=PYTHON,
+    units=_UNITS,
+    running=("metalswarm-https-renew.timer", "metalswarm-https-sync.timer"),
+    restarts=True,
+)
+"""The parts that all managers share."""

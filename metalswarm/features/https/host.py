@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Collection
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 
 from metalswarm.compose.syntax.names import HTTPS, PROXY_DIRECTORY
 from metalswarm.consul import spec as consul
@@ -10,26 +10,22 @@ from metalswarm.context import Context
 from metalswarm.errors import HostError
 from metalswarm.features.contract import OnHost
 from metalswarm.features.demotion import postpone_until_demotion
-from metalswarm.features.https.client import lego_path, missing_programs, provide_lego, remove_other_downloads
+from metalswarm.features.https.client import commands_of, lego_path, provide_lego, remove_other_downloads
 from metalswarm.features.https.credentials import read_variables, with_method
-from metalswarm.features.https.files import COMMAND, HOME, PROXY_FILES, PYTHON, SETTINGS, UNITS
+from metalswarm.features.https.files import COMMAND, HOME, PROGRAM, SETTINGS
 from metalswarm.features.https.managers import usable_managers
 from metalswarm.features.https.plan import FEATURE
 from metalswarm.features.https.program.settings import DNS_VARIABLES, Settings
 from metalswarm.features.https.spec import HttpsRole
-from metalswarm.features.timers.host import install_timers, read_timer
-from metalswarm.features.timers.plan import TimerState
 from metalswarm.host.connection import connect
-from metalswarm.host.python_program import unpacked_modules
+from metalswarm.host.installation import install_program, observe_program, remove_units
+from metalswarm.host.program import HostProgram, ProgramState
 from metalswarm.host.script import HostScript
-from metalswarm.host.service import remove_unit
 from metalswarm.parallel import in_parallel
 from metalswarm.pki.secrets import derive
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.sections.https import HttpsSpec
 from metalswarm.settings.spec import Fleet
-from metalswarm.ssh.session import File
-from metalswarm.wait import Deadline
 
 # The proxy's directory itself stays: a proxy that still runs would not see a new one.
 _EMPTY_PROXY = f"rm -rf {PROXY_DIRECTORY}/*"
@@ -43,14 +39,12 @@ class Unprepared:
     errors: dict[str, HostError] = field(default_factory=dict)
 
 
-class Host(OnHost[HttpsRole, TimerState]):
-    def observe(self) -> TimerState:
+class Host(OnHost[HttpsRole, ProgramState]):
+    def observe(self) -> ProgramState:
         if self.spec is None:
-            is_left = self.change.expected and self.ssh.read(COMMAND.installed) is not None
-            return TimerState.RUNNING if is_left else TimerState.MISSING
-        state = read_timer(self.ssh, UNITS, self._files(self.spec))
-        has_files = state in (TimerState.RUNNING, TimerState.STOPPED)
-        return TimerState.NO_PROGRAM if has_files and missing_programs(self.ssh, self.spec) else state
+            # The command is removed last. The proxy's files may stay until a demotion.
+            return ProgramState(self.change.expected and self.ssh.read(COMMAND.installed) is not None)
+        return observe_program(self.ssh, self._program(self.spec))
 
     @classmethod
     def before_update(cls, ctx: Context, old: Fleet, erased: Collection[str]) -> None:
@@ -100,14 +94,11 @@ class Host(OnHost[HttpsRole, TimerState]):
     def _install(self, role: HttpsRole) -> None:
         ssh = self.ssh
         ssh.run(["install", "-d", "-m", "700", HOME, PROXY_DIRECTORY])
-        modes = {COMMAND.installed: 0o755}
-        files = [File(path, text, modes.get(path, 0o600)) for path, text in self._files(role).items()]
-        install_timers(ssh, UNITS, files, self._deadline(), restarted=True)
-        ssh.run(["rm", "-rf", "--", unpacked_modules(HOME)])
+        install_program(self.ctx, ssh, self._program(role))
         remove_other_downloads(ssh, role)
 
     def _remove(self) -> None:
-        remove_unit(self.ssh, *UNITS, deadline=self._deadline())
+        remove_units(self.ctx, self.ssh, PROGRAM)
         cluster = self.ctx.fleet.clusters.get(self.change.old.cluster) if self.change.old else None
         if cluster and not cluster.https:
             try:
@@ -121,19 +112,15 @@ class Host(OnHost[HttpsRole, TimerState]):
             self.ssh.script(_EMPTY_PROXY)
         self.ssh.remove(COMMAND.installed)
 
-    def _files(self, role: HttpsRole) -> dict[str, bytes | str]:
-        return {
-            COMMAND.installed: COMMAND.text,
+    def _program(self, role: HttpsRole) -> HostProgram:
+        files = {
+            **PROGRAM.files,
             # The credentials come first, because a release begins as soon as it finds the new settings.
             f"{HOME}/{DNS_VARIABLES}": json.dumps(read_variables(role, self.ctx.credentials)),
             SETTINGS: render_settings(role, self.ctx.credentials),
             f"{HOME}/key": derive(self.ctx.credentials.seed(role.seed_number), role.cluster, "https").hex(),
-            **PYTHON.files_in(HOME),
-            **PROXY_FILES,
         }
-
-    def _deadline(self) -> Deadline:
-        return self.ctx.run.deadline(self.ctx.fleet.deadlines.ready)
+        return replace(PROGRAM, files=files, commands=commands_of(role))
 
 
 def _method_of(https: HttpsSpec | None) -> object:

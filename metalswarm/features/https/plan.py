@@ -5,20 +5,19 @@ from dataclasses import replace
 from urllib.parse import urlsplit
 
 from metalswarm.actions import Line
-from metalswarm.features.https.files import COMMAND, PROXY_FILES, PYTHON, UNITS
+from metalswarm.features.https.files import PROGRAM
 from metalswarm.features.https.spec import NAME, HttpsRole
-from metalswarm.features.timers.plan import TimerFeature
-from metalswarm.host.script import revision_of
+from metalswarm.features.program_plan import ProgramFeature
 
 
-class Https(TimerFeature[HttpsRole]):
+class Https(ProgramFeature[HttpsRole]):
     name = NAME
-    noun = "certificate service"
+    subject = "certificate service"
     spec_type = HttpsRole
 
     @property
     def revision(self) -> str:
-        return revision_of(COMMAND.text, PYTHON.digest, *PROXY_FILES.values(), *UNITS.values())
+        return PROGRAM.revision
 
     def describe(self, old: HttpsRole | None, new: HttpsRole | None, *, first: bool) -> Line:
         if new is None:

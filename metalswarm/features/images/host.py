@@ -2,39 +2,25 @@
 
 import re
 
-from metalswarm.features.contract import OnHost
-from metalswarm.features.images.files import SCRIPT, SERVICE, TIMER
-from metalswarm.features.images.plan import Seen
-from metalswarm.host.service import UNIT_FOLDER, ensure_active, ensure_units, observe_unit, remove_unit
-from metalswarm.ssh.session import File, Ssh
-
-_NAME = "metalswarm-images"
-_PATH = "/var/lib/metalswarm/docker/remove-images"
+from metalswarm.features.images.files import SERVICE_UNIT, image_removal
+from metalswarm.features.program_host import ProgramOnHost
+from metalswarm.host.installation import observe_program
+from metalswarm.host.program import HostProgram, ProgramState
+from metalswarm.host.service import UNIT_FOLDER
+from metalswarm.ssh.session import Ssh
 
 
-class Host(OnHost[int, Seen]):
-    def observe(self) -> Seen:
-        files = {_PATH: SCRIPT.text} | {f"{UNIT_FOLDER}/{name}": text for name, text in self._units().items()}
-        found = self.ssh.read_all(*files)
-        same = found == [text.encode() for text in files.values()]
-        timer = observe_unit(self.ssh, f"{_NAME}.timer") if same else None
-        return Seen(any(found), bool(timer and timer.up and timer.enabled))
+class Host(ProgramOnHost[int]):
+    @property
+    def program(self) -> HostProgram:
+        return image_removal(self.spec)
 
-    def apply(self) -> str:
-        ssh, deadline = self.ssh, self.ctx.run.deadline(self.ctx.fleet.deadlines.engine)
-        if self.spec is None:
-            remove_unit(ssh, *self._units(), deadline=deadline)
-            ssh.remove(_PATH)
-        else:
-            ensure_units(ssh, self._units(), [File(_PATH, SCRIPT.text, 0o644)], enabled=[f"{_NAME}.timer"])
-            ensure_active(ssh, f"{_NAME}.timer", deadline=deadline)
-        return ""
-
-    def _units(self) -> dict[str, str]:
-        return {f"{_NAME}.timer": TIMER, f"{_NAME}.service": SERVICE.format(path=_PATH, keep=self.spec)}
+    def observe(self) -> ProgramState:
+        """Look also if the state has no timer, because an adopted host may have one that the stack does not want."""
+        return observe_program(self.ssh, self.program)
 
 
 def kept_images(ssh: Ssh) -> int | None:
     """Return the number of tags that the host's timer keeps; None without one."""
-    found = re.search(rb"^ExecStart=.* (\d+)$", ssh.read(f"{UNIT_FOLDER}/{_NAME}.service") or b"", re.MULTILINE)
-    return int(found[1]) if found else None
+    command = re.search(rb"^ExecStart=.* (\d+)$", ssh.read(f"{UNIT_FOLDER}/{SERVICE_UNIT}") or b"", re.MULTILINE)
+    return int(command[1]) if command else None

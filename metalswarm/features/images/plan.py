@@ -1,34 +1,20 @@
 """Decisions about the removal of old images. The spec is the number of tags to keep of each repository."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from typing import Any
 
 from metalswarm.actions import Line
-from metalswarm.cluster.verdict import Difference
-from metalswarm.features.contract import Feature, Plan
 from metalswarm.features.images.files import SCRIPT, SERVICE, TIMER
+from metalswarm.features.program_plan import ProgramFeature
 from metalswarm.host.script import revision_of
 from metalswarm.settings.spec import EngineRule, Fleet
 
 
-@dataclass(frozen=True)
-class Seen:
-    """A host's timer.
-
-    :ivar present: any of its files exists.
-    :ivar intact: all files are as wanted, and the timer is enabled and runs.
-    """
-
-    present: bool
-    intact: bool
-
-
-class Images(Feature[int, Seen]):
+class Images(ProgramFeature[int]):
     name = "images"
+    subject = "image removal"
     resource = "DockerEngine"
     key = "keep_images"
-    removable = True
     revision = revision_of(SCRIPT.text, SERVICE, TIMER)
 
     def spec(self, fleet: Fleet, host: str) -> int | None:
@@ -43,12 +29,6 @@ class Images(Feature[int, Seen]):
             return Line("the daily removal of unused images ends")
         # A new host gets the timer together with Docker Engine, which has its own line.
         return None if first else Line(f"unused images are removed daily (keep_images: {new})")
-
-    def plan(self, spec: int | None, seen: Seen) -> Plan:
-        if spec is None:
-            return Plan((Difference("image removal", "its timer exists", "none"),) if seen.present else ())
-        state = "is stopped or has other files" if seen.present else "is missing"
-        return Plan(() if seen.intact else (Difference("image removal", f"its timer {state}"),))
 
 
 FEATURE = Images()

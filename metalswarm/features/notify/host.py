@@ -1,8 +1,7 @@
 """The timer for notifications on a host."""
 
 import json
-from collections.abc import Mapping
-from dataclasses import asdict
+from dataclasses import asdict, replace
 
 from metalswarm.cluster.timer_records import NOTIFY_RECORD
 from metalswarm.features.notify.plan import PROGRAM
@@ -10,18 +9,18 @@ from metalswarm.features.notify.spec import NAME, NotifySpec, read_urls
 from metalswarm.features.notify.tick import SETTINGS, SPARE_MEMORY, Settings
 from metalswarm.features.notify.trial import try_webhook
 from metalswarm.features.timers.host import TimerOnHost
+from metalswarm.host.program import HostProgram
 
 _FORGET = 'systemctl -q is-active docker.service && timeout 30 docker -H unix:///run/docker.sock config rm "$1"'
 
 
 class Host(TimerOnHost[NotifySpec]):
-    program = PROGRAM
-
-    def files(self) -> Mapping[str, bytes | str]:
+    @property
+    def program(self) -> HostProgram:
         if (spec := self.spec) is None:
-            return {**PROGRAM.sources, SETTINGS: ""}
+            return replace(PROGRAM, files={SETTINGS: ""})
         settings = Settings(spec.cluster, self.host, spec.manager, *read_urls(spec, self.ctx.credentials))
-        return {**PROGRAM.sources, SETTINGS: json.dumps(asdict(settings))}
+        return replace(PROGRAM, files={SETTINGS: json.dumps(asdict(settings))})
 
     def prepare(self) -> None:
         super().prepare()

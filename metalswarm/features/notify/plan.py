@@ -4,14 +4,15 @@ from dataclasses import replace
 
 from metalswarm.actions import Line
 from metalswarm.features.notify.spec import NAME, NotifySpec
-from metalswarm.features.timers.files import TimerProgram
-from metalswarm.features.timers.plan import TimerFeature
+from metalswarm.features.program_plan import ProgramFeature
+from metalswarm.features.timers.files import timer_program
 
-PROGRAM = TimerProgram(NAME, "Post the faults of the cluster to its webhook")
+PROGRAM = timer_program(NAME, "Post the faults of the cluster to its webhook")
 
 
-class Notify(TimerFeature[NotifySpec]):
+class Notify(ProgramFeature[NotifySpec]):
     name = NAME
+    subject = "timer for notifications"
     spec_type = NotifySpec
 
     @property

@@ -1,52 +1,46 @@
-"""The wrapper of runc on a host."""
+"""The wrapper of runc on a host. Another program in its place is neither replaced nor removed."""
 
+from metalswarm.advice import on_host
 from metalswarm.docker.runtime import bypassing_runtime, refuse_bypass
 from metalswarm.docker.spec import EngineSpec
 from metalswarm.errors import PlanRefused
-from metalswarm.features.contract import OnHost
-from metalswarm.features.one_writer.plan import PATH, SCRIPT, State, make_room, state_of
+from metalswarm.features.one_writer.plan import PATH, PROGRAM
+from metalswarm.features.program_host import ProgramOnHost
+from metalswarm.host.program import ProgramState
 from metalswarm.ssh.session import Ssh
 
+_SIGNATURE = b"#!/bin/sh\n# Metalswarm's wrapper of runc"
+_FOREIGN = f"{PATH} is another program"
 
-class Host(OnHost[bool, State]):
-    _seen = State.MISSING
 
-    def observe(self) -> State:
-        if self.spec or self.change.expected:
-            self._seen = read_state(self.ssh)
-        is_bypassed = self.spec and self._seen is State.INSTALLED and bypassing_runtime(self.ssh, briefly=True)
-        return State.BYPASSED if is_bypassed else self._seen
+class Host(ProgramOnHost[bool]):
+    program = PROGRAM
+    _is_foreign = False
+
+    def observe(self) -> ProgramState:
+        state = super().observe()
+        self._is_foreign = bool(state.faults) and not has_wrapper(self.ssh)
+        if self._is_foreign:
+            return ProgramState(True, (_FOREIGN,)) if self.spec else ProgramState()
+        if self.spec and state.exists and not state.faults and bypassing_runtime(self.ssh, briefly=True):
+            return ProgramState(True, (f"{PATH} is not called by Docker's default runtime",))
+        return state
 
     def prepare(self) -> None:
-        if self._seen is State.FOREIGN:
+        if self._is_foreign:
+            move = on_host(self.host, f"mv --no-clobber {PATH} /usr/local/bin/runc")
             raise PlanRefused(
-                f"cannot install the wrapper of runc that keeps a second container from a bound volume, because {PATH} "
-                f"{State.FOREIGN}",
+                "cannot install the wrapper of runc that keeps a second container from a bound volume, "
+                f"because {_FOREIGN}",
                 host=self.host,
-                next_step=make_room(self.host),
+                next_step=f"run {move}, where the wrapper finds that runc",
             )
-
-    def apply(self) -> str:
-        (install if self.spec else uninstall)(self.ssh)
-        return ""
 
     def verify(self) -> None:
         if self.spec:
             refuse_bypass(self.ssh, EngineSpec.of(self.ctx.fleet, self.host))
 
 
-def install(ssh: Ssh) -> None:
-    ssh.write(PATH, SCRIPT, mode=0o755)
-
-
-def uninstall(ssh: Ssh) -> None:
-    ssh.remove(PATH)
-
-
-def read_state(ssh: Ssh) -> State:
-    content = ssh.read(PATH)
-    return state_of(content, is_executable=content is not None and is_executable(ssh))
-
-
-def is_executable(ssh: Ssh) -> bool:
-    return ssh.run(["test", "-x", PATH], check=False).rc == 0
+def has_wrapper(ssh: Ssh) -> bool:
+    """Return True if a host has the wrapper of any version."""
+    return (ssh.read(PATH) or b"").startswith(_SIGNATURE)

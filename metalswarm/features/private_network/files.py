@@ -1,10 +1,10 @@
 """The script, units and rules of the private network, and the script's answers. No I/O."""
 
-import hashlib
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from metalswarm.features.firewall.spec import cluster_ports
 from metalswarm.features.private_network.spec import TunnelSpec
+from metalswarm.host.program import HostProgram
 from metalswarm.host.script import HostScript
 from metalswarm.settings.sections.private_network import INTERFACE
 
@@ -38,6 +38,8 @@ Before=docker.service consul.service stackengine.service metalswarm-backup-keepe
 """
 
 UNITS = {RULES_UNIT: _LOAD_RULES, f"{TUNNEL_UNIT}.d/10-metalswarm.conf": _ORDER}
+PROGRAM = HostProgram(units=UNITS, remover=SCRIPT)
+"""No unit is enabled with it, because the tunnel needs its keys and peers first."""
 
 # `arrive` runs before the firewall, which admits the tunnel addresses of members on any interface.
 # Without `leave`, packets for peers would take the default route in clear text while the tunnel is down.
@@ -68,8 +70,8 @@ def render_rules(spec: TunnelSpec) -> str:
     return TABLE.format(interface=INTERFACE, range=spec.range, ports="\n        ".join(ports))
 
 
-def files_digest(spec: TunnelSpec) -> str:
-    return hashlib.sha256("".join((render_rules(spec), *UNITS.values())).encode()).hexdigest()
+def program_of(spec: TunnelSpec) -> HostProgram:
+    return replace(PROGRAM, files={RULES: render_rules(spec)})
 
 
 @dataclass(frozen=True)
@@ -78,7 +80,7 @@ class Installed:
 
     :ivar interface: SHA-256 of the host's own section in the configuration of WireGuard.
     :ivar peer: name, public key, allowed address and endpoint of each peer there.
-    :ivar files: compare :func:`files_digest`.
+    :ivar files: compare the digest of :func:`program_of`.
     :ivar confirmed: the host has once reached its peers.
     """
 

@@ -7,33 +7,33 @@ from metalswarm.features.contract import MemberChange, OnHost
 from metalswarm.features.private_network import files
 from metalswarm.features.private_network.files import RULES_UNIT, SCRIPT, TUNNEL_UNIT, Installed, Survey
 from metalswarm.features.private_network.peers import Peers, seed, switch_keys
-from metalswarm.features.private_network.plan import Seen, objections
+from metalswarm.features.private_network.plan import objections
 from metalswarm.features.private_network.reach import find_unreached
 from metalswarm.features.private_network.spec import TunnelSpec, peers_of
 from metalswarm.features.private_network.wireguard import compare
-from metalswarm.host.package_managers import packages_of
-from metalswarm.host.service import ensure_active, ensure_units, remove_unit
+from metalswarm.host.installation import install_missing, install_program, remove_program
+from metalswarm.host.program import ProgramState
+from metalswarm.host.service import ensure_active
 from metalswarm.settings.spec import Fleet
-from metalswarm.ssh.session import File
 from metalswarm.wait import Pending, wait_until
 
 
-class Host(OnHost[TunnelSpec, Seen]):
+class Host(OnHost[TunnelSpec, ProgramState]):
     _installed = Installed()
 
-    def observe(self) -> Seen:
+    def observe(self) -> ProgramState:
         spec = self.spec
         if spec or self.change.expected:
             self._installed = SCRIPT.ask(self.ssh, Installed, "observe")
         found = self._installed
         if not (spec and found.installed):
-            return Seen(found.installed)
+            return ProgramState(found.installed)
         faults = [*found.fault, *compare(seed(self.ctx, spec.seed_number), spec, found)]
-        if found.files != files.files_digest(spec):
+        if found.files != files.program_of(spec).digest:
             faults.append("its rules or units differ from the configuration")
         if not found.confirmed:
             faults.append("it has not reached its peers yet")
-        return Seen(True, tuple(faults))
+        return ProgramState(True, tuple(faults))
 
     def prepare(self) -> None:
         ctx, spec, old = self.ctx, self.spec, self.change.old
@@ -48,16 +48,14 @@ class Host(OnHost[TunnelSpec, Seen]):
                 raise self._error("it cannot use the private network", "; ".join(found), "; ".join(found.values()))
         if not (survey.in_kernel or self._installed.confirmed):
             self.warnings = ["its kernel has no WireGuard, so the private network uses wireguard-go, which is slower"]
-        for package in survey.missing:
-            packages_of(self.ssh).ensure(package, "*", ctx.run.deadline(ctx.fleet.deadlines.packages), pin=False)
+        install_missing(ctx, self.ssh, survey.missing)
 
     def apply(self) -> str:
         ctx, ssh, spec = self.ctx, self.ssh, self.spec
         if spec is None:
-            remove_unit(ssh, RULES_UNIT, deadline=ctx.run.deadline(ctx.fleet.deadlines.ready))
-            SCRIPT.run(ssh, "remove")
+            remove_program(ctx, ssh, files.PROGRAM)
             return ""
-        ensure_units(ssh, files.UNITS, [File(files.RULES, files.render_rules(spec), 0o600)])
+        install_program(ctx, ssh, files.program_of(spec))
         ctx.shared(Peers).install(ctx, ssh, spec)
         for unit in (RULES_UNIT, TUNNEL_UNIT):
             ensure_active(ssh, unit, deadline=ctx.run.deadline(ctx.fleet.deadlines.ready))

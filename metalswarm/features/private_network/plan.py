@@ -1,38 +1,27 @@
 """Decisions about the tunnel of a host."""
 
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass
 from ipaddress import IPv4Network
 
 from metalswarm.actions import Line
 from metalswarm.advice import on_host
-from metalswarm.cluster.verdict import Difference
 from metalswarm.compose.previews.changes import StacksUpdate
-from metalswarm.features.contract import Feature, Plan
 from metalswarm.features.private_network.files import TABLE, UNITS, Survey
 from metalswarm.features.private_network.spec import NAME, TunnelSpec
+from metalswarm.features.program_plan import ProgramFeature
 from metalswarm.host.script import revision_of
 from metalswarm.settings.checking.exposure import is_public
 from metalswarm.settings.checking.networks import parse_address
 from metalswarm.settings.sections.private_network import INTERFACE
 from metalswarm.settings.spec import Fleet, HostSpec, OnLeave, Purpose
 
-_SUBJECT = "private network"
 # The headers of IP, UDP and WireGuard.
 _IPV4_BYTES, _IPV6_BYTES = 60, 80
 
 
-@dataclass(frozen=True)
-class Seen:
-    """The tunnel on a host, compared with its spec."""
-
-    installed: bool = False
-    faults: tuple[str, ...] = ()
-
-
-class PrivateNetworkFeature(Feature[TunnelSpec, Seen]):
+class PrivateNetworkFeature(ProgramFeature[TunnelSpec]):
     name = NAME
-    removable = True
+    subject = "private network"
     is_removed_last = True  # a keeper hands over its backups through the tunnels
     spec_type = TunnelSpec
     revision = revision_of(TABLE, *UNITS.values())
@@ -83,13 +72,6 @@ class PrivateNetworkFeature(Feature[TunnelSpec, Seen]):
                         "because the change of its private network would cut it off before it is drained\n"
                         f"  next: put {name} into a pool with `purpose: free` for one update, and then into {now.pool}"
                     )
-
-    def plan(self, spec: TunnelSpec | None, seen: Seen) -> Plan:
-        if spec is None:
-            return Plan((Difference(_SUBJECT, "installed", "none"),) if seen.installed else ())
-        if not seen.installed:
-            return Plan((Difference(_SUBJECT, "none", "installed"),))
-        return Plan(tuple(Difference(_SUBJECT, fault) for fault in seen.faults))
 
 
 def _other_tunnel_address(was: HostSpec, now: HostSpec) -> Iterator[str]:

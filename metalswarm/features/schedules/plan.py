@@ -1,14 +1,16 @@
 """Decisions about the timer for scheduled jobs. It has no key: a label in a Compose file gives it to the managers."""
 
 from metalswarm.actions import Line
-from metalswarm.features.timers.files import TimerProgram
-from metalswarm.features.timers.plan import TimerFeature
+from metalswarm.features.program_plan import ProgramFeature
+from metalswarm.features.timers.files import timer_program
 
-PROGRAM = TimerProgram("schedules", "Start the scheduled jobs of the swarm")
+NAME = "schedules"
+PROGRAM = timer_program(NAME, "Start the scheduled jobs of the swarm")
 
 
-class Schedules(TimerFeature[bool]):
-    name = PROGRAM.feature
+class Schedules(ProgramFeature[bool]):
+    name = NAME
+    subject = "timer for scheduled jobs"
 
     @property
     def revision(self) -> str:

@@ -1,10 +1,7 @@
-"""The files of a timer's program on a host."""
+"""Declaration of a timer with its Python program."""
 
-from dataclasses import dataclass
-from functools import cached_property
-
+from metalswarm.host.program import HostProgram
 from metalswarm.host.python_program import PythonProgram
-from metalswarm.host.script import revision_of
 
 _SERVICE = """\
 [Unit]
@@ -34,35 +31,14 @@ WantedBy=timers.target
 """
 
 
-@dataclass(frozen=True)
-class TimerProgram:
-    """The function `main` in `tick.py` of a feature, with the modules that it imports."""
-
-    feature: str
-    description: str
-
-    @property
-    def unit(self) -> str:
-        return f"metalswarm-{self.feature}"
-
-    @property
-    def folder(self) -> str:
-        return f"/var/lib/{self.unit}"
-
-    @property
-    def units(self) -> dict[str, str]:
-        values = {"description": self.description, "folder": self.folder}
-        return {f"{self.unit}.timer": _TIMER.format(**values), f"{self.unit}.service": _SERVICE.format(**values)}
-
-    @cached_property
-    def python(self) -> PythonProgram:
-        return PythonProgram(f"metalswarm.features.{self.feature}.tick")
-
-    @property
-    def sources(self) -> dict[str, bytes | str]:
-        """Contents by their paths on a host."""
-        return self.python.files_in(self.folder)
-
-    @property
-    def revision(self) -> str:
-        return revision_of(self.python.digest, *self.units.values())
+def timer_program(feature: str, description: str) -> HostProgram:
+    """Declare a timer that calls the function `main` in `tick.py` of a feature every ten seconds."""
+    name = f"metalswarm-{feature}"
+    values = {"description": description, "folder": f"/var/lib/{name}"}
+    return HostProgram(
+        directory=values["folder"],
+        python=PythonProgram(f"metalswarm.features.{feature}.tick"),
+        units={f"{name}.timer": _TIMER.format(**values), f"{name}.service": _SERVICE.format(**values)},
+        running=(f"{name}.timer",),
+        packages=("python3", "tzdata", "ca-certificates"),
+    )

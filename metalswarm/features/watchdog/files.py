@@ -1,10 +1,11 @@
 """The files of the watchdog on a host."""
 
+from metalswarm.host.program import HostProgram
 from metalswarm.host.script import HostScript
 
 SCRIPT = HostScript.load(__package__, "watchdog.sh", installed="/var/lib/metalswarm/watchdog.sh")
 UNIT = "metalswarm-watchdog.service"
-SERVICE = f"""\
+_SERVICE = f"""\
 [Unit]
 Description=Stop the tasks of this host if its swarm has removed it
 
@@ -16,3 +17,10 @@ RestartSec=5
 [Install]
 WantedBy=multi-user.target
 """
+PROGRAM = HostProgram(
+    files={SCRIPT.installed: SCRIPT.text},
+    modes={SCRIPT.installed: 0o644},
+    units={UNIT: _SERVICE},
+    running=(UNIT,),
+    restarts=True,
+)

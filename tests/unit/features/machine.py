@@ -30,7 +30,7 @@ from metalswarm.host.spec import ReadyResult, ReadyStatus
 from metalswarm.settings.secrets.ssh_login import SshLogin
 from metalswarm.ssh.session import Completed
 
-SWAPPINESS, ZONE, TIMER = "/proc/sys/vm/swappiness", "/etc/timezone", "/etc/timer-runs"
+SWAPPINESS, ZONE = "/proc/sys/vm/swappiness", "/etc/timezone"
 KEYS, OTHER_ACCOUNT = "/etc/ssh/keys", "/var/deploy/keys"
 LOGIN = asyncssh.generate_private_key("ssh-ed25519").export_public_key().decode().strip()
 RULES, MEMBERS = "/etc/firewall-rules", "/etc/firewall-members"
@@ -58,6 +58,8 @@ class Machine:
     """The host, which is also its own SSH session.
 
     :ivar fails: name of the imitated operation that fails once.
+    :ivar stopped: units that do not run.
+    :ivar lacks: commands.
     :cvar posts_messages: it really posts the test message for a webhook.
     """
 
@@ -65,7 +67,7 @@ class Machine:
     posts_messages = False
 
     def __init__(self, root):
-        self.root, self.fails = root, ""
+        self.root, self.fails, self.stopped, self.lacks = root, "", set(), set()
         self.bios, self.pending, self.events = {"BootMode": "Uefi", "AssetTag": ""}, {}, []
         card = {"lan0": {"match": {"macaddress": "52:54:00:00:00:02"}}}
         files = {SWAPPINESS: "60\n", ZONE: "UTC\n", _BOOT: "0", FILE: json.dumps({"network": {"ethernets": card}})}
@@ -91,13 +93,15 @@ class Machine:
     def read_all(self, *paths):
         return [*map(self.read, paths)]
 
-    def write(self, path, content, **_):
+    def write(self, path, content, mode=None, **_):
         (self.root / path[1:]).parent.mkdir(parents=True, exist_ok=True)
         (self.root / path[1:]).write_bytes(content.encode() if isinstance(content, str) else content)
+        if mode:
+            (self.root / path[1:]).chmod(mode)
 
     def write_all(self, files):
         for file in files:
-            self.write(file.path, file.content)
+            self.write(file.path, file.content, mode=file.mode)
         return {file.path for file in files}
 
     def remove(self, *paths):
@@ -110,7 +114,8 @@ class Machine:
     def script(self, text, *arguments, check=True, stdin="", timeout=60):
         words = ("sh", "-ec", _PROGRAMS + text, "sh", *arguments)
         argv = [
-            re.sub(r"(?<![\w.])/(?=(proc|run|sys|etc|var|home)/(?!\$pid))", f"{self.root}/", word) for word in words
+            re.sub(r"(?<![\w.])/(?=(proc|run|sys|etc|var|home|usr/local)/(?!\$pid))", f"{self.root}/", word)
+            for word in words
         ]
         done = subprocess.run(argv, capture_output=True, text=True, check=check, input=stdin, timeout=timeout)
         return Completed(done.returncode, done.stdout.replace(str(self.root), ""), done.stderr)
@@ -196,6 +201,13 @@ class Machine:
         files = hashlib.sha256(b"".join(self.read_all(*PORTS_FILES))).hexdigest()
         return f"installed yes\nfiles {files}\ninterface {interface.decode()}"
 
+    def _observe_program(self, read_files, *parts, **_):
+        kinds = [part.split(":") for part in parts]
+        lines = [f"missing {name}" for kind, name in kinds if kind == "command" and name in self.lacks]
+        for name in (name for kind, name in kinds if kind == "unit"):
+            lines.append(f"unit {name} UnitFileState=enabled ActiveState={'in' * (name in self.stopped)}active")
+        return read_files(*(part for part in parts if not part.startswith(("command:", "unit:")))) + "\n".join(lines)
+
     def _drain(self, node, why):
         self._does("drain")
 
@@ -218,6 +230,8 @@ class Machine:
             imitated["webhook.py"] = lambda *_, **__: ""
 
         def run_script(script, ssh, *arguments, **named):
+            if script.name == "observe_program.sh":
+                return self._observe_program(partial(run, script, ssh), *arguments)
             return imitated.get(script.name, partial(run, script, ssh))(*arguments, **named)
 
         monkeypatch.setattr(HostScript, "run", run_script)
@@ -225,25 +239,17 @@ class Machine:
         for path, function in {
             "features.bios.host.read_bios": lambda ctx, bmc, wanted: {name: self.bios[name] for name in wanted},
             "features.bios.host.stage_bios": self._stage,
-            "features.https.host.remove_unit": lambda ssh, *units, **_: self.remove(
-                *(f"/etc/systemd/system/{unit}" for unit in units)
-            ),
-            "features.images.host.ensure_active": lambda *_, **__: self.write(TIMER, "yes"),
-            "features.images.host.observe_unit": lambda *_: SimpleNamespace(up=self.read(TIMER), enabled=True),
-            "features.images.host.remove_unit": lambda ssh, *units, **_: self.remove(
-                TIMER, *(f"/etc/systemd/system/{unit}" for unit in units)
-            ),
             "features.network.host.change_network": self._change_network,
             "features.ssh_keys.host.log_in_again": lambda *_: self._does("login"),
             "settings.secrets.credentials.Credentials.ssh_login": lambda *_: SshLogin.parse(LOGIN),
             "settings.secrets.credentials.Credentials.secret": lambda _, name: f"https://{name}.example.net/",
-            "features.timers.host.remove_unit": lambda ssh, *units, **_: self.remove(
-                *(f"/etc/systemd/system/{unit}" for unit in units)
-            ),
             "features.tuning.host.run_job": lambda ctx, access, job: self.script(job.script),
             "features.upgrade.host.download_packages": lambda *_: self._does("download"),
             "features.upgrade.host.upgrade_packages": self._upgrade,
-            "features.watchdog.host.remove_unit": lambda ssh, unit, **_: self.remove(f"/etc/systemd/system/{unit}"),
+            "host.installation.ensure_active": lambda ssh, unit, **_: self.stopped.discard(unit),
+            "host.installation.remove_unit": lambda ssh, *units, **_: self.remove(
+                *(f"/etc/systemd/system/{unit}" for unit in units)
+            ),
             "rollout.health.NodeHealth.learn": learn,
             "rollout.rolling.drain": self._drain,
             "rollout.rolling.undrain": lambda node: self._does("undrain"),
@@ -259,30 +265,19 @@ class Machine:
             "docker.runtime.bypassing_runtime": "",
             "features.backups.host.install_programs": None,
             "features.closed_ports.remote.client_address": "127.0.0.1",
-            "features.closed_ports.remote.remove_unit": None,
             "features.firewall.host.check_ports": (),
-            "features.firewall.host.remove_unit": None,
             "features.firewall.members.observe_filter": SimpleNamespace(address="10.0.0.2"),
             "features.floating.host.hand_over": None,
             "features.floating.host.install_packages": None,
-            "features.floating.host.remove_unit": None,
             "features.floating.host.resume": None,
-            "features.https.host.missing_programs": [],
             "features.https.host.provide_lego": None,
             "features.network.host.observe_facts": SimpleNamespace(nics=()),
             "features.network.trial.refuse_removal": None,
             "features.one_writer.host.bypassing_runtime": "",
-            "features.one_writer.host.is_executable": True,
             "features.private_network.host.ensure_active": None,
             "features.private_network.host.find_unreached": None,
-            "features.private_network.host.remove_unit": None,
-            "features.timers.host.ensure_active": None,
-            "features.timers.host.install_python": None,
-            "features.timers.host.observe_unit": SimpleNamespace(up=True, enabled=True),
-            "features.timers.host.observe_units": {},
+            "features.program_host.install_packages": None,
             "features.upgrade.host.left_over": ["docker.io was kept back"],
-            "features.watchdog.host.ensure_active": None,
-            "features.watchdog.host.observe_unit": SimpleNamespace(up=True, enabled=True),
             "host.ready.observe_ready": ReadyStatus(_REPORT, "ready"),
             "machine.lifecycle.begin_incarnation": _REPORT,
             "machine.lifecycle.end_incarnation": None,

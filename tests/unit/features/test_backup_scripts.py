@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm.features.backups.files import render_files
+from metalswarm.features.backups.files import render_program
 from metalswarm.features.backups.keys import repository_password
 from metalswarm.features.backups.login import Login
 from metalswarm.features.backups.status import compare_backups
@@ -47,8 +47,8 @@ class Host:
     ) -> None:
         wanted = VolumeBackups((f"rest:https://{PLACE}/",), schedule="weekly", reserve=2**20, exclude=exclude)
         role = BackupRole("blue", wanted, maintains=True)
-        for file in render_files(self.stack, role, "n1", bytes([seed]) * 32, Login()):
-            (self.root / Path(file.path).name).write_text(str(file.content))
+        for path, text in render_program(self.stack, role, "n1", bytes([seed]) * 32, Login()).files.items():
+            (self.root / Path(path).name).write_text(text)
         with (self.root / "settings").open("a") as settings:
             settings.write(f"""
                 name=..$here/run state=$here/state RESTIC_CACHE_DIR=$here/cache urls[{PLACE}]=$here/{repository}

@@ -13,7 +13,7 @@ from metalswarm.components.internal.inputs import read_secrets
 from metalswarm.compose.checking.checks import check_stacks
 from metalswarm.compose.source import Source
 from metalswarm.errors import SettingsError
-from metalswarm.features.backups.files import render_files
+from metalswarm.features.backups.files import render_program
 from metalswarm.features.backups.login import Login, read_login
 from metalswarm.features.backups.plan import FEATURE
 from metalswarm.features.backups.status import ClusterBackups, compare_backups
@@ -80,7 +80,7 @@ def test_the_firewall_of_a_keeper_outside_the_cluster_must_admit_the_members(tmp
 def test_a_worker_has_no_private_key_and_reaches_a_keeper_at_its_cluster_address(tmp_path):
     fleet = fleet_with(tmp_path, {"to": "n3"}, n3={"ssh": {"address": "vault.example.net", "port": 2222}})
     worker, keeper = (
-        "".join(file.content for file in render_files(fleet.owner, FEATURE.spec(fleet, host), host, bytes(32), Login()))
+        "".join(render_program(fleet.owner, FEATURE.spec(fleet, host), host, bytes(32), Login()).files.values())
         for host in ("n2", "n3")
     )
     assert ("PRIVATE KEY" in worker, "PRIVATE KEY" in keeper) == (False, True)

@@ -10,7 +10,7 @@ import pytest
 from metalswarm.features.network.plan import FILE
 from metalswarm.features.plan import FEATURES
 from metalswarm.runtime.server.unfinished import Unfinished
-from tests.unit.features.machine import FLOATING, KEYS, LOGIN, PORTS, RULES, SWAPPINESS, TIMER, TUNNEL, ZONE
+from tests.unit.features.machine import FLOATING, KEYS, LOGIN, PORTS, RULES, SWAPPINESS, TUNNEL, ZONE
 from tests.unit.features.test_ssh_keys import listing
 
 
@@ -125,7 +125,7 @@ CASES = {
         lambda value: {"docker": {"keep_images": value}},
         (171, 172),
         file("/etc/systemd/system/metalswarm-images.service"),
-        lambda machine: machine.remove(TIMER),
+        lambda machine: machine.stopped.add("metalswarm-images.timer"),
     ),
 }
 
@@ -197,7 +197,7 @@ def test_a_removal_leaves_nothing_or_changes_nothing(stack, machine, feature, ca
         wanted = {
             path: text for path, text in wanted.items() if not re.search("watchdog|runc|oom|metalswarm-ports", path)
         }
-        wanted = {path: content for path, content in wanted.items() if "images" not in path and path != TIMER[1:]}
+        wanted = {path: content for path, content in wanted.items() if "images" not in path}
     assert machine.snapshot() == wanted
 
 

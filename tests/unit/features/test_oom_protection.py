@@ -1,7 +1,8 @@
 """Consul's OOM score on a member."""
 
-from metalswarm.features.oom_protection.host import PATH
 from tests.unit.features import machine as machine_module
+
+PATH = "/etc/systemd/system/consul.service.d/metalswarm-oom.conf"
 
 
 def test_a_running_agent_of_an_earlier_release_gets_it_without_a_restart(stack, machine, monkeypatch):

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 
-from metalswarm.features.private_network.files import Installed, files_digest, render_rules
+from metalswarm.features.private_network.files import Installed, program_of, render_rules
 from metalswarm.features.private_network.spec import Peer, TunnelSpec, digest
 from metalswarm.features.private_network.wireguard import (
     compare,
@@ -97,7 +97,7 @@ def test_an_old_key_or_a_former_peer_on_a_host_is_a_difference(seeds, words):
 
 def test_rules_for_another_range_or_overlay_port_are_a_difference():
     specs = (SPEC, replace(SPEC, range="10.82.0.0/24"), replace(SPEC, overlay=4790))
-    assert len({*map(files_digest, specs)}) == len(specs)
+    assert len({program_of(spec).digest for spec in specs}) == len(specs)
 
 
 def test_the_rules_drop_the_range_outside_the_tunnel():

@@ -58,12 +58,12 @@ class World:
 
     def run_installed(self, program):
         """Run the files that a host gets with the command of their unit, and return the output."""
-        for path, content in program.sources.items():
+        for path, content in program.contents.items():
             if isinstance(content, str):
                 self.write(path, content)
             else:
                 self.write(path, "").write_bytes(self._with_own_root(content))
-        flags, folder = program.units[f"{program.unit}.service"].split("python3 ")[1].split()[:2]
+        flags, folder = "".join(program.units.values()).split("python3 ")[1].split()[:2]
         done = subprocess.run([HOST_PYTHON, flags, f"{self.root}{folder}"], capture_output=True, text=True)
         assert (done.returncode, done.stderr) == (0, "")
         return done.stdout

@@ -120,7 +120,7 @@ def test_a_distribution_without_the_package_gets_the_edit_for_the_download(tmp_p
     ssh = SimpleNamespace(access=SimpleNamespace(host="n1"), script=lambda *_: SimpleNamespace(stdout="lego\n"))
     answers = {"installed": None, "wait_free": None, "repair": None, "available": []}
     methods = {name: lambda *_, name=name: answers[name] for name in (*Packages.__abstractmethods__, *answers)}
-    monkeypatch.setattr(client, "packages_of", type("WithoutLego", (Packages,), methods))
+    monkeypatch.setattr("metalswarm.host.installation.packages_of", type("WithoutLego", (Packages,), methods))
     ctx, role = SimpleNamespace(fleet=fleet_with(tmp_path, https=HTTPS), run=Run()), role_of(tmp_path, HTTPS)
     with pytest.raises(HostError, match="n1: the distribution has no package for the ACME client lego") as refused:
         client.provide_lego(ctx, ssh, role, settings_of(role))
