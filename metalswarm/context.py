@@ -146,7 +146,7 @@ class _Pools:
                     timeout=self._fleet.deadlines.bmc,
                     records=self.bmc_records,
                     root=self.folder,
-                    memory=self._records / "protocols",
+                    memory=self._fleet.data(self.folder).records / "protocols",
                     others=[host.bmc for host in self._fleet.hosts.values() if host.bmc and not host.hold],
                     ssh=lambda: self.ssh,
                 )
@@ -156,11 +156,7 @@ class _Pools:
     def bmc_records(self) -> Records:
         from metalswarm.bmc.password_journal import Records
 
-        return Records(self._records / "bmc")
-
-    @property
-    def _records(self) -> Path:
-        return self._fleet.data(self.folder).records
+        return Records(self._fleet.data(self.folder).bmc_passwords)
 
     def shared[T](self, kind: type[T]) -> T:
         with self._guard:

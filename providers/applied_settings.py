@@ -1,4 +1,4 @@
-"""Removal of what a killed run has left. Up to release 4067d1b, this resource stored the settings, hence its name."""
+"""Removal of what a killed run has left. In format 1, this resource has the settings, hence its name."""
 
 from contextlib import nullcontext
 from typing import Any
@@ -18,6 +18,7 @@ from metalswarm.cluster.preview import names_in_short
 from metalswarm.runtime.provider import leftovers
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.spec import Fleet
+from metalswarm.stored.migrations.resources import migrate_properties
 
 
 class _Provider(ResourceProvider):
@@ -35,8 +36,8 @@ class _Provider(ResourceProvider):
 
 class AppliedSettingsProvider(_Provider):
     def check(self, olds: dict[str, Any], news: dict[str, Any]) -> CheckResult:
-        if settings := (olds or {}).get("settings"):
-            process.preview.note_released_settings(settings)
+        if settings := migrate_properties("AppliedSettings", olds or {}).get("settings"):
+            process.preview.note_last_settings(settings)
         return CheckResult(news, [])
 
     def diff(self, id_: str, olds: dict[str, Any], news: dict[str, Any]) -> DiffResult:
@@ -65,4 +66,4 @@ class AppliedSettings(Resource, module="metalswarm", name="AppliedSettings"):
 
 
 class AppliedWorkloadsProvider(_Provider):
-    """Provider of a resource in the states of release 4067d1b. The next update removes it from the state."""
+    """Provider of a resource in states of format 1. The next update removes it from the state."""

@@ -24,7 +24,7 @@ from metalswarm.settings.codec import decode
 from metalswarm.settings.sections.installation import InstallSpec
 
 if TYPE_CHECKING:
-    from metalswarm.machine.records import Entry
+    from metalswarm.stored.host_records import HostRecord
 
 
 class BootDeviceProvider(HostResource):
@@ -180,7 +180,7 @@ def _refuse_used_disk(host: str, install: InstallSpec, present: str) -> None:
         )
 
 
-def _record(spec: MachineSpec) -> Entry | None:
+def _record(spec: MachineSpec) -> HostRecord | None:
     """Read the host's record on this workstation, which may know a system that the state does not."""
     try:
         return process.records(spec.owner).read(spec.host)

@@ -15,24 +15,10 @@ from metalswarm.settings.sections.installation import BootSpec, System
 from metalswarm.settings.spec import Fleet
 from metalswarm.wait import Run
 
-# Images that states of earlier versions name, and the systems that have other ones now.
-_REPLACED = {
-    "https://dl.rockylinux.org/pub/rocky/9/images/x86_64/Rocky-9-GenericCloud.latest.x86_64.qcow2": "rocky-9",
-    "https://cloud.centos.org/centos/9-stream/x86_64/images/CentOS-Stream-GenericCloud-9-latest.x86_64.qcow2": (
-        "centos-9"
-    ),
-}
-
 
 class BootServiceProvider(HostResource):
     in_system = False
     replaces = ()
-
-    def _full(self, props: dict[str, Any]) -> dict[str, Any]:
-        """Read replaced images as the present ones: a new URL alone changes no host."""
-        full = super()._full(props)
-        images = [_current(image) for image in full.get("images", ())]
-        return {**full, "images": sorted(images, key=lambda image: str(image["url"]))}
 
     def identity(self, props: dict[str, Any]) -> str:
         return f"{props['owner']}/boot/{decode(BootSpec, props['service']).subnet or 'any'}"
@@ -77,16 +63,6 @@ class BootServiceProvider(HostResource):
             if error.fault not in (*SILENT, HostFault.AUTH, HostFault.HOST_KEY):
                 raise
             process.warn(f"the boot service on {boot.place} was not removed: {error.what}")
-
-
-def _current(image: dict[str, Any]) -> dict[str, Any]:
-    name = _REPLACED.get(image["url"])
-    if name is None:
-        return image
-    from metalswarm.settings.models.boot_model import SYSTEMS
-
-    current: dict[str, Any] = encode(SYSTEMS[name].resolve())
-    return current
 
 
 def _moves(old: dict[str, Any], new: dict[str, Any]) -> bool:

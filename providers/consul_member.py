@@ -21,7 +21,7 @@ class ConsulMemberProvider(HostResource):
     inputs = MemberSpec
     starts_with_host = True
     replaces = ("parent_id", "engine", "cluster", "datacenter")
-    # States of release 4067d1b have no `engine`. That is no change.
+    # A stored member may lack `engine`. That is no change.
     quiet = ("engine", "host_key")
     evicts = True
     # New secrets and certificates need only a reload.

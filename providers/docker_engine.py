@@ -123,7 +123,7 @@ class DockerEngineProvider(FeatureResource):
 
 
 def _accepts_hosts(olds: dict[str, Any], news: dict[str, Any]) -> bool:
-    """Return True for a managed engine that is not known to refuse hosts. States up to release 0.3 lack the output."""
+    """Return True for a managed engine that is not known to refuse hosts."""
     return "engine_version" in olds and not (olds.get("refuses_hosts") or news.get("keep"))
 
 

@@ -33,14 +33,9 @@ from metalswarm.cluster.fleet_plan import (
     unsupported_consul,
     with_cluster,
     with_earlier_installs,
-    with_registered_services,
     without_clusters,
-    without_services,
 )
 from metalswarm.cluster.quorum import Judgement
-from metalswarm.cluster.stored_consents import RECOVERED
-from metalswarm.compat.plan import read_plan
-from metalswarm.compat.releases import RELEASE, downgrade_refusal, this_release
 from metalswarm.errors import PlanRefused
 from metalswarm.features.plan import FEATURES
 from metalswarm.features.ssh_keys.revoked import describe_skipped, with_revocations
@@ -55,6 +50,12 @@ from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.secrets.secrecy import Secrecy
 from metalswarm.settings.secrets.seeds import refuse_older_seed, split_number
 from metalswarm.settings.spec import Fleet
+from metalswarm.stored.consents import RECOVERED
+from metalswarm.stored.formats import FORMAT, FORMAT_KEY, LAST_UNNUMBERED, plan_format
+from metalswarm.stored.migrations.fleet_plan import FORMAT_1_KEYS
+from metalswarm.stored.migrations.registered_services import with_registered_services, without_services
+from metalswarm.stored.plan import read_plan
+from metalswarm.stored.versions import VERSION_KEY, downgrade_refusal, this_version
 
 if TYPE_CHECKING:
     from metalswarm.context import Context
@@ -70,13 +71,13 @@ class FleetPlanProvider(HostResource):
     def check(self, olds: dict[str, Any], news: dict[str, Any]) -> CheckResult:
         process.session.keep_secret(decode(Secrecy, plain(olds or {}).get("secrecy", {})))
         wanted = decode(Plan, plain(news))
-        # First, because this release may not understand the stored plan.
-        if refusal := downgrade_refusal(plain(olds or {}), wanted.fleet.limits.downgrade):
+        stored = plain(olds or {})
+        # First, because this version may not understand the stored plan.
+        if refusal := downgrade_refusal(stored, wanted.fleet.limits.downgrade):
             return CheckResult(news, [CheckFailure("", refusal)])
-        last = read_plan(plain(olds or {}), wanted.fleet)
-        was_compared = last.used_consents is not None  # the same release began to store these
+        last = read_plan(stored, wanted.fleet)
         last, wanted = _with_used_consents(last, wanted)
-        compare_with_other_stacks(last.fleet, wanted.fleet, was_compared=was_compared)
+        compare_with_other_stacks(last.fleet, wanted.fleet, was_compared=plan_format(stored) > LAST_UNNUMBERED)
         new, judgements = _judge(last, wanted)
         old = _formed(last, new, judgements)
         if old is not last:
@@ -107,12 +108,12 @@ class FleetPlanProvider(HostResource):
         refused += [CheckFailure("", reason) for feature in FEATURES for reason in feature.refusals(*fleets, again)]
         refused += _refused_stacks(new.fleet, plain(news).get("plans", {}) if olds else {})
         kept: dict[str, Any] = {name: news[name] for name in ("owner", "secrecy") if name in news}
-        kept[RELEASE] = this_release()
+        kept |= {VERSION_KEY: this_version(), FORMAT_KEY: FORMAT}
         # For policy packs, which see only the inputs.
         return CheckResult({**kept, **encode(new), **({REINSTALLS: again} if again else {})}, _explained(refused))
 
     def diff(self, id_: str, olds: dict[str, Any], news: dict[str, Any]) -> DiffResult:
-        # After a refresh, the engine compares with the stored inputs, which may be of an earlier release too.
+        # After a refresh, the engine compares with the stored inputs, which may have an older format too.
         seen, new = plain(olds), read_plan(plain(news))
         old = _formed(read_plan(seen, new.fleet), new, {})
         observed, texts = _observed(seen), seen.get("contents") or {}
@@ -161,7 +162,7 @@ class FleetPlanProvider(HostResource):
         for line in back_up_at_risk(ctx, old, new, root=Path.cwd()):
             process.warn(line)
         for cluster in without_services(old, new):
-            # Release 0.1 labelled each service with its owner. `DockerStacks` removes those known only by name.
+            # Each service has the label of its owner. `DockerStacks` removes those known only by name.
             remove_stacks(ctx, cluster)
         contents = _contents(before, observe_contents(ctx), kept=new.fleet.clusters)
         for feature in features:
@@ -298,9 +299,8 @@ def _refuse_held_rotation(ctx: Context, old: Fleet) -> None:
 
 class FleetPlan(Resource, module="metalswarm", name="FleetPlan"):
     """Inputs: those of :class:`metalswarm.cluster.fleet_plan.FleetPlan`. Outputs: `contents` (of each cluster, as last
-    seen), `observed` (the same with names and time) and `seed_mark` (see :func:`seed_outputs`). States of release
-    4067d1b have `clusters` and `hosts` instead of `settings`. The input `plans` of the Docker stacks is only checked,
-    and not stored.
+    seen), `observed` (the same with names and time) and `seed_mark` (see :func:`seed_outputs`). The input `plans` of
+    the Docker stacks is only checked, and not stored.
 
     The preview refuses an unsafe change and gives the reason.
     """
@@ -314,5 +314,5 @@ class FleetPlan(Resource, module="metalswarm", name="FleetPlan"):
     stacks: pulumi.Output[dict[str, Any]]
 
     def __init__(self, name: str, props: dict[str, Any], opts: pulumi.ResourceOptions | None = None) -> None:
-        outputs = dict.fromkeys(("clusters", "contents", "hosts", "observed", "registered", "stacks"))
+        outputs = dict.fromkeys(("contents", "observed", "registered", "stacks", *FORMAT_1_KEYS))
         super().__init__(FleetPlanProvider(), name, {**outputs, **props}, opts)

@@ -20,7 +20,6 @@ from metalswarm.actions import Line
 from metalswarm.cluster.diff import BEGUN, compare, plain, wants_eviction
 from metalswarm.errors import SILENT, BmcFault, Cancelled, HostFault, MetalError, PlanRefused, SettingsError
 from metalswarm.machine.plan import OFF, DeleteReason, unseen
-from metalswarm.machine.unsaved import UnsavedChange
 from metalswarm.providers.properties import incarnation_of, pinned_access
 from metalswarm.rollout.change import Change, Operation, disruptions, explained
 from metalswarm.runtime.provider.destroying import prepare_destroy
@@ -28,6 +27,8 @@ from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.provider.stall import note_path
 from metalswarm.runtime.server.unfinished import Unfinished
 from metalswarm.settings.codec import defaults
+from metalswarm.stored.journal import UnsavedChange
+from metalswarm.stored.migrations.resources import migrate_properties
 
 if TYPE_CHECKING:
     from metalswarm.context import Context
@@ -304,8 +305,8 @@ class HostResource(ResourceProvider):
         return process.unsaved.changing(type(self), operation, id_, props)
 
     def _full(self, props: dict[str, Any]) -> dict[str, Any]:
-        """Add the inputs that were left out because they have their default values."""
-        return {**(defaults(self.inputs) if self.inputs else {}), **plain(props)}
+        """Return the present format, with the inputs that were left out because they have their default values."""
+        return {**(defaults(self.inputs) if self.inputs else {}), **migrate_properties(self._kind(), plain(props))}
 
     def _brief(self, outputs: dict[str, Any]) -> dict[str, Any]:
         """Leave out the inputs that have their default values."""

@@ -32,7 +32,7 @@ class UsedConsentsProvider(ResourceProvider):
 
 
 class UsedConsents(Resource, module="metalswarm", name="UsedConsents"):
-    """Inputs: `consents` and `deletions`; see :mod:`metalswarm.cluster.stored_consents`."""
+    """Inputs: `consents` and `deletions`; see :mod:`metalswarm.stored.consents`."""
 
     def __init__(self, owner: str, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__(UsedConsentsProvider(), "consents", {"owner": owner}, opts)

@@ -8,7 +8,7 @@ from itertools import pairwise
 
 from bench.daily.cluster import IMAGES, MANAGER, compose_file, set_image
 from bench.figures import say
-from metalswarm.logs.update_log import read_logs
+from metalswarm.stored.update_logs import read_logs
 from tests.lab.stack import LabStack
 from tests.waiting import wait_for
 

@@ -6,7 +6,6 @@ from dataclasses import dataclass, field
 
 import pulumi
 
-from metalswarm.compat.docker_objects import keep_released_objects
 from metalswarm.components.internal.consul_cluster import ConsulCluster
 from metalswarm.components.internal.docker_host import DockerHost
 from metalswarm.components.internal.hooks import register_hooks
@@ -24,6 +23,7 @@ from metalswarm.providers.hook import Hook
 from metalswarm.providers.host_ready import HostReady
 from metalswarm.providers.used_consents import UsedConsents
 from metalswarm.runtime.command.selected import for_stack
+from metalswarm.runtime.program.docker_objects import keep_docker_objects
 from metalswarm.runtime.program.registration import skip_dependents
 from metalswarm.runtime.program.settle import register_last
 from metalswarm.runtime.program.turns import take_turns
@@ -89,7 +89,7 @@ async def build_fleet(
     encrypted = encrypt_inputs(secrecy.traced(plain_values(fleet)) if secrecy else secrecy)
     inherited = pulumi.ResourceOptions.merge(take_turns(fleet), encrypted)
     built = BuiltFleet(fleet, FleetPlan(fleet.owner.rpartition("/")[2], fleet_plan_inputs(fleet, secrets)))
-    keep_released_objects(built.plan)
+    keep_docker_objects(built.plan)
     # Resources wait for their component, so a refused plan registers nothing.
     after = pulumi.ResourceOptions(depends_on=[built.plan])
     register_last(fleet.owner, lambda: UsedConsents(fleet.owner, after))

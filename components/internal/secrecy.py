@@ -15,15 +15,16 @@ import yaml
 
 from metalswarm.paths import is_file
 from metalswarm.settings.codec import encode
-from metalswarm.settings.secrets.saved_secrets import OURS
 from metalswarm.settings.secrets.secrecy import NAMES, Secrecy, secure_values
+from metalswarm.stored.migrations.fleet_plan import FORMAT_1_KEYS
+from metalswarm.stored.resource import OURS
 
 _FLEET = "metalswarm:fleet"
 _NEVER = (*NAMES, "parent_id", "__provider")
 # Outputs that repeat a part of these inputs.
 _REPEATS = {"endpoint": ("access",), "report": ("access", "settings")}
-# Compressed settings. The other outputs are left from release 4067d1b, in resources that never had an update since.
-_PACKED = {"FleetPlan": ("settings", "clusters", "hosts"), "AppliedSettings": ("settings",)}
+# Compressed settings. Resources that never had an update since format 1 still have its outputs.
+_PACKED = {"FleetPlan": ("settings", *FORMAT_1_KEYS), "AppliedSettings": ("settings",)}
 
 
 async def argument_secrecy(value: Any) -> Secrecy:

@@ -11,8 +11,6 @@ from datetime import UTC, datetime
 from metalswarm.bmc.errors import Unlicensed, failure
 from metalswarm.bmc.interface import Account, PasswordLogin
 from metalswarm.bmc.password_journal import (
-    Change,
-    Phase,
     Records,
     begun,
     candidates,
@@ -20,13 +18,13 @@ from metalswarm.bmc.password_journal import (
     next_login,
     once_more,
     refuse_password,
-    spell,
 )
 from metalswarm.bmc.pool import BmcCredentials, BmcPool
 from metalswarm.cluster.verdict import Refuse
 from metalswarm.errors import BmcError, BmcFault, SettingsError
 from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.secrets.credentials import BmcLogin
+from metalswarm.stored.bmc_passwords import Change, Phase, spell
 from metalswarm.wait import Deadline
 
 # Seconds a BMC may need to apply an accepted password. An earlier login would count as a wrong password.

@@ -46,9 +46,9 @@ def password(
 ) -> None:
     """Set the password of another profile on BMCs, first on one and then on the others in parallel."""
     from metalswarm.context import Context
-    from metalswarm.local.local_files import check_data
     from metalswarm.project.pulumi_cli import project_folder
     from metalswarm.project.stack import open_stack
+    from metalswarm.stored.data_directory import check_data
 
     run = begin_run()
     fleet, credentials = open_stack(stack)

@@ -16,10 +16,8 @@ def known_hosts(stack: Annotated[str | None, typer.Option(help="Stack; default: 
     found = Stack(stack)
     state = found.state()
     fleet, _ = open_stack(found.name)
-    for resource in (state.get("deployment") or {}).get("resources") or []:
-        outputs = resource.get("outputs") or {}
-        facts = fleet.facts(str(outputs.get("host")))
-        if resource["type"].endswith(":HostReady") and facts and outputs.get("host_key"):
+    for host, key in state.host_keys.items():
+        if facts := fleet.facts(host):
             access = facts.access
             where = access.login_address if access.port == 22 else f"[{access.login_address}]:{access.port}"
-            sys.stdout.write(f"{access.host},{where} {outputs['host_key']}\n")
+            sys.stdout.write(f"{access.host},{where} {key}\n")

@@ -15,7 +15,6 @@ from metalswarm.commands.review.comment import StackComment
 from metalswarm.commands.review.events import Preview, read_preview, without
 from metalswarm.commands.review.markdown import render, shorten
 from metalswarm.commands.review.pull_request import Repository
-from metalswarm.commands.status.last_update import was_updated
 from metalswarm.errors import InputError, MetalError, SettingsError
 from metalswarm.paths import path_exists
 from metalswarm.project.git import git, worktree
@@ -192,7 +191,7 @@ def _undeployed(folder: Path, stack: str) -> frozenset[str] | None:
     """Return the commits that no successful update has deployed; None if that cannot be told."""
     if deployed := _deployed(folder, stack):
         return frozenset(git(folder, "rev-list", "HEAD", "--not", *deployed).split())
-    if was_updated(Stack(stack, folder).state()):
+    if Stack(stack, folder).state().was_updated:
         return None
     # The first deploy. Older commits may have been deployed with another state.
     return frozenset(git(folder, "rev-parse", "HEAD").split())

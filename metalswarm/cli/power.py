@@ -1,12 +1,12 @@
 """`metalswarm power HOST ACTION` reads or switches the power of one server, or lights its identify LED."""
 
-from collections.abc import Mapping
 from enum import StrEnum
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from metalswarm.errors import InputError, PlanRefused, SettingsError
+lazy from metalswarm.stored.state import State
 
 if TYPE_CHECKING:
     from metalswarm.context import Context
@@ -64,7 +64,7 @@ def power(
         if action is Action.STATUS or action.value == now.value:
             typer.echo(f"{host}: power is {now}{'' if action is Action.STATUS else ' already'}")
             return
-        state = {} if force else _read_state(ctx, stack)
+        state = State() if force else _read_state(ctx, stack)
         if not force:
             _refuse_harm(ctx, address, action, state, hard=hard)
         if now.value == Action.ON.value:
@@ -76,17 +76,17 @@ def power(
     typer.echo(f"{host}: power is {'off' if action is Action.OFF else 'on'}")
 
 
-def _read_state(ctx: Context, stack: str | None) -> Mapping[str, Any]:
+def _read_state(ctx: Context, stack: str | None) -> State:
     from metalswarm.project.stack import Stack
 
     try:
         return Stack(stack).state()
     except SettingsError as error:
         ctx.run.progress(f"the stack's state cannot be read: {error.problems[0]}")
-        return {}
+        return State()
 
 
-def _refuse_harm(ctx: Context, address: BmcAddress, action: Action, state: Mapping[str, Any], *, hard: bool) -> None:
+def _refuse_harm(ctx: Context, address: BmcAddress, action: Action, state: State, *, hard: bool) -> None:
     from metalswarm.commands.power.guard import find_objection
 
     stops, starts = action is not Action.ON, action is not Action.OFF

@@ -31,9 +31,8 @@ def report(
     """
     from metalswarm.commands.report.facts import page_of
     from metalswarm.commands.report.page import render_page
-    from metalswarm.commands.status.timeline import needs_of
-    from metalswarm.logs.update_log import read_logs
     from metalswarm.project.pulumi_cli import project_folder
+    from metalswarm.stored.update_logs import read_logs
 
     if output and not is_dir(output.parent):
         raise InputError(
@@ -43,7 +42,8 @@ def report(
     data = last.fleet.data(project_folder())
     logs = read_logs(data.updates)
     now = datetime.now(UTC).astimezone()
-    page = page_of(last.fleet, found, logs[0] if logs else (), needs_of(last.state), now)
+    needs = {resource.urn: resource.needs for resource in last.state.resources}
+    page = page_of(last.fleet, found, logs[0] if logs else (), needs, now)
     path = output or Path(f"{page.stack}.html")
     # A later job attaches the page. The checkout of this one may be gone by then.
     if not output and (outputs := os.environ.get("GITHUB_OUTPUT")):

@@ -27,8 +27,8 @@ def restore(
     from metalswarm.commands.cluster_backup.restore import Backup, newest_backups, plan_restore
     from metalswarm.commands.cluster_backup.restore import restore as carry_out
     from metalswarm.commands.cluster_backup.scheduled import fetch_scheduled
-    from metalswarm.machine.records import HostRecords
     from metalswarm.project.pulumi_cli import project_folder
+    from metalswarm.stored.host_records import HostRecords
 
     with context_of(stack, cluster, writes=True) as (ctx, id_):
         root, fleet = project_folder(), ctx.fleet

@@ -111,7 +111,6 @@ def open_hosts(stack: str | None) -> tuple[Fleet, Credentials]:
 
     :raises SettingsError: the files are invalid, and there is no update or no access to the state.
     """
-    from metalswarm.commands.status.last_update import applied_fleet
     from metalswarm.project.stack import Stack, open_secrets, open_stack
     from metalswarm.settings.secrets.credentials import Credentials
 
@@ -122,7 +121,7 @@ def open_hosts(stack: str | None) -> tuple[Fleet, Credentials]:
             state = Stack(stack).state()
         except SettingsError:
             raise error from None
-        fleet = applied_fleet(state)
+        fleet = state.fleet
         if fleet is None:
             raise
         try:

@@ -82,18 +82,17 @@ def observe_stack(
     :param patient: wait longer for the sensors of slow BMCs.
     """
     from metalswarm.cluster.consents import describe_consents, with_renewal
-    from metalswarm.cluster.stored_consents import stored_consents
-    from metalswarm.cluster.stored_resources import other_name
     from metalswarm.commands.status.hardware import PATIENT_SECONDS, QUICK_SECONDS
-    from metalswarm.commands.status.last_update import applied_fleet
     from metalswarm.commands.status.observe import observe_fleet
     from metalswarm.project.locks import is_held_by_killed_run
     from metalswarm.project.pulumi_cli import project_folder
     from metalswarm.project.stack import Stack, open_context, open_last_update
+    from metalswarm.stored.consents import stored_consents
+    from metalswarm.stored.resource_guards import other_name
 
     run = begin_run()
     last = open_last_update(stack)
-    if (applied := applied_fleet(last.state)) and applied.owner != last.fleet.owner:
+    if (applied := last.state.fleet) and applied.owner != last.fleet.owner:
         raise other_name(applied.owner, last.fleet.owner, Stack(stack).owner)
     names = known_names("HOST", hosts, last.fleet.hosts, "host in a pool")
     with open_context(last.fleet, last.credentials, run, Stack(stack)) as ctx:
@@ -131,8 +130,8 @@ def _with_unfinished(stacks: Sequence[StackStatus], last: LastUpdate) -> Iterato
     from metalswarm.compose.stacks import stack_names
 
     clusters = last.fleet.clusters.values()
-    unfinished = {one.name: unfinished_stacks(last.state, one.id, stack_names(one)) for one in clusters}
-    stopped = {one.name: stopped_stacks(last.state, one.id) for one in clusters}
+    unfinished = {one.name: unfinished_stacks(last.state.export, one.id, stack_names(one)) for one in clusters}
+    stopped = {one.name: stopped_stacks(last.state.export, one.id) for one in clusters}
     for stack in stacks:
         is_unfinished = stack.name in unfinished.get(stack.cluster, ())
         yield replace(stack, unfinished=is_unfinished, stopped=stack.name in stopped.get(stack.cluster, ()))

@@ -15,10 +15,10 @@ from metalswarm.cli.interrupt import begin_run
 from metalswarm.commands.status.timeline import HostProgress, Phase, follow_hosts, usual_seconds
 from metalswarm.local.local_files import is_locked
 from metalswarm.local.local_processes import is_running
-from metalswarm.logs.update_log import read_logs
 from metalswarm.project.pulumi_cli import project_folder
 from metalswarm.project.stack import open_stack
 from metalswarm.settings.spec import Fleet
+from metalswarm.stored.update_logs import read_logs
 from metalswarm.wait import Pending, wait_until
 
 _SECONDS = 1.0

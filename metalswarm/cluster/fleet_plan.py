@@ -27,17 +27,17 @@ class FleetPlan:
     :ivar settings: all settings, compressed because the engine writes the whole state at each step.
     :ivar stacks: a digest of the files of each Docker stack, by cluster id.
     :ivar generations: generation of each system that is newer than the settings ask for, by host.
-    :ivar registered: services that release 4067d1b registered as resources, by cluster id.
-    :ivar released: clusters whose services are still these resources. Only :mod:`released_plan` sets it.
+    :ivar registered: services that the state may have as resources of `pulumi_docker`, by cluster id.
+    :ivar unconverted: clusters whose services are still these resources, and no Docker stack. It is never stored.
     :ivar revoked_keys: names of the SSH keys that were removed from `ssh_keys`, by a digest of the key.
-    :ivar used_consents: see :mod:`metalswarm.cluster.consents`; None in the plan of an earlier release.
+    :ivar used_consents: see :mod:`metalswarm.cluster.consents`; None if the stored plan has none.
     """
 
     settings: str = ""
     stacks: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     generations: Mapping[str, int] = field(default_factory=dict)
     registered: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    released: tuple[str, ...] = ()
+    unconverted: tuple[str, ...] = ()
     revoked_keys: Mapping[str, str] = field(default_factory=dict)
     used_consents: Mapping[str, int] | None = None
 
@@ -136,7 +136,8 @@ def _relevant(plan: FleetPlan) -> tuple[Any, ...]:
     # Members keep their containers from these.
     bmcs = (host.bmc for host in (*fleet.hosts.values(), *fleet.unmanaged.values()) if clusters)
     places = {bmc.place for bmc in bmcs if bmc and not is_loopback(bmc.address)}
-    return hosts, clusters, places, [(boot.place, boot.interface) for boot in fleet.boot], plan.stacks, plan.released
+    boot_services = [(boot.place, boot.interface) for boot in fleet.boot]
+    return hosts, clusters, places, boot_services, plan.stacks, plan.unconverted
 
 
 def judge_clusters(old: FleetPlan, new: FleetPlan) -> dict[str, Judgement]:
@@ -220,20 +221,6 @@ def with_earlier_installs(old: FleetPlan, new: FleetPlan) -> FleetPlan:
         name: old.generations.get(name, host.generation) for name, host in old.fleet.hosts.items() if name in hosts
     }
     return replace(new, generations={name: at for name, at in installed.items() if at > hosts[name].generation})
-
-
-def with_registered_services(old: FleetPlan, new: FleetPlan) -> FleetPlan:
-    """Return the new plan with the services that release 4067d1b registered as resources, until the settings change."""
-    return replace(new, registered=old.registered) if old.released or is_same_plan(old, new) else new
-
-
-def without_services(old: FleetPlan, new: FleetPlan) -> Iterator[str]:
-    """Yield the clusters that keep none of the services that release 4067d1b registered as resources."""
-    for name in old.registered:
-        # Without either, the last update has removed them.
-        existed = name in old.released or name in old.stacks
-        if existed and name in new.fleet.clusters and name not in new.stacks:
-            yield name
 
 
 def with_cluster(fleet: Fleet, last: Fleet, cluster: str) -> Fleet:

@@ -1,4 +1,4 @@
-"""Files on this workstation: writing without half a file, checks of the data folder, and the lock of an update."""
+"""Files on this workstation: writing without half a file, checks of folders, and the lock of an update."""
 
 import fcntl
 import os
@@ -12,13 +12,8 @@ import yaml
 
 from metalswarm.errors import SettingsError
 from metalswarm.paths import is_dir, is_file, path_exists
-from metalswarm.settings.data_folder import DataFolder
 
 _EFFECTIVE = os.access in os.supports_effective_ids
-# Copies the arguments into the directory $0. The `cp` of macOS has neither `--update` nor `--parents`.
-_COPY_NEWER = (
-    'for f; do if [ ! -e "$0/$f" ] || [ "$f" -nt "$0/$f" ]; then mkdir -p "$0/${f%/*}"; cp -p "$f" "$0/$f"; fi; done'
-)
 
 
 def reason(error: OSError, path: Path) -> str:
@@ -50,76 +45,6 @@ def needed(folder: Path, *, files: bool = True) -> str:
         f"`{make}sudo chown {all_files}{user} {shown} && chmod {all_files}u+rwX {shown}` gives it to you (uid {user}). "
         "Often another user, or root, ran a command here before"
     )
-
-
-def check_data(data: DataFolder, root: Path) -> None:
-    """Check that the data of a stack is in its folder and can be written; see :func:`check_folder`.
-
-    :param root: the project's folder.
-    """
-    if not _is_usual(data, root):
-        # A link to a missing share leads nowhere.
-        if not os.path.exists(data.path):
-            # A folder below the mount point of a missing share would hide the data on the share.
-            raise SettingsError(
-                [f"folder = {data.path}: is missing; allowed: an existing directory"],
-                next_step="if it is on a share, mount that. "
-                f"Otherwise `mkdir -p {shlex.quote(str(data.path))}` creates it",
-            )
-        check_folder(data.path, "the data of updates", files=False)
-    if left := left_behind(data, root):
-        raise left
-    for path in (data.records, data.records / "bmc"):
-        check_folder(path, "the host records")
-    check_folder(data.journal.parent, "the journal of updates")
-    check_folder(data.updates, "the logs of updates")
-
-
-def left_behind(data: DataFolder, root: Path) -> SettingsError | None:
-    """Return the error for data from before the setting `folder`; None without any.
-
-    :param root: as for :func:`check_data`.
-    """
-    before = DataFolder.of(root, data.owner)
-    left = [path for path in (before.records, before.backups, before.journal) if path_exists(path)]
-    if _is_usual(data, root) or not left:
-        return None
-    names = [_below(path, before) for path in left]
-    return SettingsError(
-        [f"folder = {data.path}: data of earlier updates is still in {before.path}: {', '.join(names)}"],
-        next_step=(
-            "wait until the update ends that runs here, then run the same command again"
-            if is_locked(before.lock)
-            else f"`{_move(before, data)}` moves it"
-        ),
-    )
-
-
-def _is_usual(data: DataFolder, root: Path) -> bool:
-    # The usual folder may be a link, for example to a share.
-    return data.path.resolve() == DataFolder.of(root, data.owner).path.resolve()
-
-
-def _move(before: DataFolder, after: DataFolder) -> str:
-    """Return the command that moves a stack's data. Of two host records, the newer one stays."""
-    old, new = shlex.quote(str(before.path)), shlex.quote(str(after.path))
-    steps = [f"cd {old}"]
-    folders = [_below(path, before) for path in (before.records, before.backups) if path_exists(path)]
-    if folders:
-        steps.append(f"find {' '.join(folders)} -type f -exec sh -ec '{_COPY_NEWER}' {new} {{}} +")
-    journals = [_below(before.journal, before)] if path_exists(before.journal) else []
-    for journal in journals:
-        if path_exists(after.journal):
-            # The last line for a resource counts, and the journal in the new folder is younger.
-            steps.append(f"(echo && cat {new}/{journal}) >>{journal}")
-        folder = f"{new}/{_below(before.journal.parent, before)}"
-        steps.append(f"mkdir -p {folder} && cp {journal} {folder}")
-    steps.append(f"rm -r {' '.join(folders + journals)}")
-    return f"({' && '.join(steps)})"
-
-
-def _below(path: Path, data: DataFolder) -> str:
-    return shlex.quote(str(path.relative_to(data.path)))
 
 
 def check_folder(folder: Path, purpose: str, *, files: bool = True) -> None:

@@ -23,11 +23,11 @@ from metalswarm.machine.observe import is_off, observe_marker, observe_power
 from metalswarm.machine.over_ssh import is_over_ssh, refuse_abandoning
 from metalswarm.machine.plan import BootState, Decision, Install, MissingMarker, Probe, decide_again, decide_boot
 from metalswarm.machine.power import keep_power, power_off_seconds, reach_power, switch_off, switch_on
-from metalswarm.machine.records import Entry, HostRecords
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.machine.unsaved import continue_installation
 from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.spec import FirmwareMode, HostFacts, PowerState
+from metalswarm.stored.host_records import HostRecord, HostRecords
 from metalswarm.wait import Pending, wait_until
 
 
@@ -247,7 +247,7 @@ def power_first(ctx: Context, spec: MachineSpec, records: HostRecords) -> str:
     return reach_power(ctx, spec, records)
 
 
-def _was_interrupted(ctx: Context, spec: MachineSpec, before: Entry) -> bool:
+def _was_interrupted(ctx: Context, spec: MachineSpec, before: HostRecord) -> bool:
     """Return True if a host that is wanted off has used its network boot, and installs no more.
 
     One that is wanted on is checked by :func:`metalswarm.machine.lifecycle.begin_incarnation`.

@@ -21,9 +21,9 @@ from metalswarm.machine.observe import is_off, observe_marker, own_power, tell_n
 from metalswarm.machine.over_ssh import expecting_new_system, is_over_ssh
 from metalswarm.machine.plan import MissingMarker
 from metalswarm.machine.power import reach_power
-from metalswarm.machine.records import Entry, HostRecords
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.settings.access import Access, BmcAddress
+from metalswarm.stored.host_records import HostRecord, HostRecords
 
 # Short looks in a destroy. If they prove nothing, the usual deadlines follow.
 _SSH_SECONDS = 2.0
@@ -46,14 +46,16 @@ def begin_incarnation(
         before = records.read(spec.host)
         report = make_ready(ctx, access, spec, prove=partial(_prove_reinstall, spec, before))
     ctx.fencing.forget(spec.host)
-    entry = Entry(
+    entry = HostRecord(
         report.generation, machine_id=report.machine_id, host_key=report.host_key, hardware=dict(report.hardware)
     )
     records.write(spec.host, entry.after(before))
     return report
 
 
-def _take_over_installation(ctx: Context, chassis: MachineSpec, spec: ReadySpec, records: HostRecords) -> Entry | None:
+def _take_over_installation(
+    ctx: Context, chassis: MachineSpec, spec: ReadySpec, records: HostRecords
+) -> HostRecord | None:
     """Return the host's record, completed if another workstation has begun this installation and not seen its end."""
     record = records.read(spec.host)
     if (record is None or record.armed != spec.incarnation) and is_armed(ctx, chassis):
@@ -63,7 +65,7 @@ def _take_over_installation(ctx: Context, chassis: MachineSpec, spec: ReadySpec,
     return record
 
 
-def _prove_reinstall(spec: ReadySpec, before: Entry | None, report: ReadyResult) -> None:
+def _prove_reinstall(spec: ReadySpec, before: HostRecord | None, report: ReadyResult) -> None:
     if before is not None and before.machine_id and (before.wipe or before.installed < spec.generation):
         old = replace(report, machine_id=before.machine_id, host_key=before.host_key)
         prove_new_incarnation(old, report, host=spec.host)
@@ -80,7 +82,7 @@ class _FirstBoot:
     chassis: MachineSpec
     spec: ReadySpec
     records: HostRecords
-    before: Entry | None
+    before: HostRecord | None
 
     def await_ready(self, access: Access) -> ReadyResult:
         ctx, chassis = self.ctx, self.chassis
@@ -187,7 +189,7 @@ def end_incarnation(
         return
     known = records.read(spec.host)
     installed = max(known.installed if known else 0, spec.generation)
-    entry = Entry(installed, wipe=wipe, machine_id=machine_id, host_key=access.host_key or "")
+    entry = HostRecord(installed, wipe=wipe, machine_id=machine_id, host_key=access.host_key or "")
     records.write(spec.host, entry.after(known))
     if lost:
         return

@@ -17,7 +17,6 @@ from metalswarm.machine.boot_device import booted_by_uefi, request_boot
 from metalswarm.machine.console_log import showing_console
 from metalswarm.machine.identity import refuse_other_machine
 from metalswarm.machine.media_link import check_route, plan_link
-from metalswarm.machine.records import HostRecords
 from metalswarm.machine.reports import await_report
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.netboot.armed import Report, has_task_of, make_medium, read_task, revoke_medium
@@ -26,6 +25,7 @@ from metalswarm.netboot.server.task_archive import task_archive
 from metalswarm.netboot.task import MEDIUM_PREFIX, PORT, TEST_MEDIUM, Event
 from metalswarm.settings.sections.installation import BootMethod, BootSpec
 from metalswarm.settings.spec import LastingBoot
+from metalswarm.stored.host_records import HostRecords
 
 
 def medium_service(ctx: Context, spec: MachineSpec) -> BootSpec | None:

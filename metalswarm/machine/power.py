@@ -17,11 +17,11 @@ from metalswarm.machine.media import booting_from_medium, medium_service
 from metalswarm.machine.observe import LOOK, netboot_tried, observe_marker, own_power
 from metalswarm.machine.over_ssh import FIRST_LOGIN_SECONDS, expecting_new_system, is_over_ssh
 from metalswarm.machine.plan import MissingMarker, possible_action
-from metalswarm.machine.records import Entry, HostRecords
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.sections.installation import BootSpec
 from metalswarm.settings.spec import OnLeave, PowerState
+from metalswarm.stored.host_records import HostRecord, HostRecords
 from metalswarm.wait import Pending, wait_until
 
 
@@ -112,7 +112,7 @@ def reach_power(ctx: Context, spec: MachineSpec, records: HostRecords) -> str:
             raise
         with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(power_off_seconds(ctx))) as bmc:
             switch_off(ctx, spec.host, bmc)
-        records.write(spec.host, Entry(spec.generation))
+        records.write(spec.host, HostRecord(spec.generation))
     return spec.power.value
 
 
@@ -134,7 +134,7 @@ def _start_from_medium(ctx: Context, boot: BootSpec, spec: MachineSpec, records:
         raise
 
 
-def _start_first_boot(ctx: Context, spec: MachineSpec, records: HostRecords, begun: Entry | None) -> bool:
+def _start_first_boot(ctx: Context, spec: MachineSpec, records: HostRecords, begun: HostRecord | None) -> bool:
     """Switch the power, and withdraw a network boot if that fails. Return True if one has started."""
     assert spec.bmc is not None
     is_own_bmc = False
@@ -167,7 +167,7 @@ def _withdraw_installation(ctx: Context, spec: MachineSpec, records: HostRecords
 
 
 def _switch_for_first_boot(
-    ctx: Context, spec: MachineSpec, bmc: Bmc, records: HostRecords, begun: Entry | None
+    ctx: Context, spec: MachineSpec, bmc: Bmc, records: HostRecords, begun: HostRecord | None
 ) -> bool:
     """Send the power commands of :func:`reach_power`. Return True if they start a network boot.
 

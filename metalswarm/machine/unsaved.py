@@ -1,98 +1,14 @@
-"""Changes of killed runs. The state does not show them, because the engine writes it at the end of a run."""
+"""Resources and installations that a killed run has left, and that the settings no longer want."""
 
-import json
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from contextlib import suppress
-from dataclasses import dataclass
-from typing import IO, Any, Literal
 
 from metalswarm.cluster.fleet_plan import is_dropped
-from metalswarm.errors import HostError, SettingsError
-from metalswarm.local.local_files import is_locked, needed, reason
-from metalswarm.machine.records import Entry, HostRecords
+from metalswarm.errors import HostError
 from metalswarm.machine.spec import MachineSpec, generation_of
-from metalswarm.paths import path_exists
-from metalswarm.settings.data_folder import DataFolder
 from metalswarm.settings.spec import Fleet
-from metalswarm.wait import Pending, Run, wait_until
-
-Operation = Literal["create", "update", "delete"]
-
-
-@dataclass(frozen=True)
-class UnsavedChange:
-    """Last operation of a killed run on a resource.
-
-    :ivar id: id of the resource. It consists of names and the incarnation, so the next run gives the same id.
-    :ivar provider: class of its provider, as `module:name`.
-    :ivar ended: False if the run was killed during the operation.
-    :ivar props: outputs of the resource. If a create or update has not ended, its inputs, and the old outputs.
-    :ivar sealed: all of `props`, encrypted, in a stack with secret settings. `props` then has only names.
-    """
-
-    id: str
-    provider: str
-    operation: Operation
-    ended: bool
-    props: Mapping[str, Any]
-    sealed: str = ""
-
-    @property
-    def host(self) -> str:
-        """Name of the host; empty for a resource of a cluster."""
-        return str(self.props.get("host", ""))
-
-    @property
-    def kind(self) -> str:
-        """Type of the resource."""
-        return self.provider.rpartition(":")[2].removesuffix("Provider")
-
-
-def read_unsaved(data: DataFolder) -> dict[str, UnsavedChange]:
-    """Return the changes of killed runs by the resource's id, the oldest first. Empty while an update runs.
-
-    :raises SettingsError: the journal exists, but this user cannot read it.
-    """
-    try:
-        if is_locked(data.lock) or not path_exists(data.journal):
-            return {}
-        with data.journal.open(encoding="utf-8") as file:
-            return read_lines(file)
-    except PermissionError as error:
-        raise SettingsError([reason(error, data.journal)], next_step=needed(data.journal.parent)) from None
-
-
-def await_end(data: DataFolder, run: Run) -> None:
-    """Wait until no process of an earlier update changes hosts, so that :func:`read_unsaved` has all its changes.
-
-    A process ends seconds after its engine was killed. After a power cut, an NFS server usually keeps locks for 90 s.
-
-    :raises ClusterError: an update still runs.
-    """
-    wait_until(
-        "the update before this one has ended",
-        lambda: Pending("its process still changes hosts") if is_locked(data.lock) else True,
-        deadline=run.deadline(_END_SECONDS),
-        next_step="look for it on the other machines that update this stack. When it has ended, run the same command "
-        "again",
-    )
-
-
-def read_lines(file: IO[str]) -> dict[str, UnsavedChange]:
-    """Return the last change of each resource in an open file."""
-    found: dict[str, UnsavedChange] = {}
-    for line in file:
-        try:
-            read = json.loads(line)
-        except ValueError:
-            continue  # a kill can cut a line short
-        if "id" in read:  # release 4067d1b wrote only names of hosts
-            found.pop(read["id"], None)
-            found[read["id"]] = UnsavedChange(**read)
-    return found
-
-
-_END_SECONDS = 150.0
+from metalswarm.stored.host_records import HostRecord, HostRecords
+from metalswarm.stored.journal import UnsavedChange
 
 # Without outputs nothing can be released, and a command that has not ended has nothing to undo.
 _NEED_OUTPUTS = ("Hook", "HostReady")
@@ -118,7 +34,7 @@ def find_leftovers(fleet: Fleet | None, changes: Collection[UnsavedChange], host
     ]
 
 
-def begun_generation(leftovers: Collection[UnsavedChange], known: Entry | None) -> int:
+def begun_generation(leftovers: Collection[UnsavedChange], known: HostRecord | None) -> int:
     """Return the unwanted generation whose installation has erased the disks of a host; 0 for none.
 
     :param leftovers: result of :func:`find_leftovers` for the host.

@@ -25,7 +25,7 @@ def seed_outputs(fleet: Fleet, credentials: Credentials) -> dict[str, str]:
 
 
 def lacks_mark(fleet: Fleet, outputs: Mapping[str, object]) -> bool:
-    """Return True if a stack leaves no trace of its seed, as in states up to release 0.5. A cluster always does."""
+    """Return True if the state has no trace of the seed yet, which an update then adds. A cluster always has one."""
     return _needs_mark(fleet) and not fleet.clusters and "seed_mark" not in outputs
 
 

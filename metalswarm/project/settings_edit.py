@@ -14,10 +14,8 @@ from rich.text import Text
 from metalswarm.commands.proposals.draft import Draft
 from metalswarm.commands.proposals.program import Program, program_draft
 from metalswarm.commands.proposals.servers import Server, known_servers
-from metalswarm.commands.status.last_update import fleet_of_program
 from metalswarm.errors import HostError, InputError, SettingsError
 from metalswarm.local.local_files import write_file
-from metalswarm.machine.records import HostRecords
 from metalswarm.paths import path_exists
 from metalswarm.project.encrypted_settings import decrypt_settings
 from metalswarm.project.stack import Stack
@@ -29,6 +27,8 @@ from metalswarm.settings.reading.yaml_files import StackLoader, read_yaml
 from metalswarm.settings.spec import Fleet
 from metalswarm.settings.writing.edit import change_values, has_value
 from metalswarm.settings.writing.render import inline
+from metalswarm.stored.host_records import HostRecords
+from metalswarm.stored.state import State
 from metalswarm.volumes.records.known import count_data
 
 
@@ -68,10 +68,9 @@ class StackSettings:
         problems.raise_if_any()
         if not gives_hosts(document, folder):
             state = found.state()
-            if fleet := fleet_of_program(state):
+            if fleet := state.program_fleet:
                 draft = program_draft(fleet, _servers(fleet, state, folder), count_data(fleet, folder))
-                urns = (one["urn"] for one in state["deployment"]["resources"] if one["type"].endswith(":Swarm"))
-                return cls(found.name, path, (), draft, Program(draft, {urn.rpartition("::")[2] for urn in urns}))
+                return cls(found.name, path, (), draft, Program(draft, state.program_swarms))
             if document is not None:
                 raise SettingsError(
                     [f"{path.name}: has no hosts, and the program's hosts are known only after its first update"],
@@ -125,7 +124,7 @@ class StackSettings:
         return {path: (text, after[path]) for path, text in before.items() if after[path] != text}
 
 
-def _servers(fleet: Fleet, state: Mapping[str, Any], folder: Path) -> dict[str, Server]:
+def _servers(fleet: Fleet, state: State, folder: Path) -> dict[str, Server]:
     records, known = HostRecords(fleet.data(folder).records), {}
     for host in fleet.hosts:
         with suppress(HostError):  # The update of this host names a damaged record.

@@ -11,24 +11,13 @@ from pathlib import Path
 from typing import Any
 
 from metalswarm.cluster.consents import with_renewal, without_used
-from metalswarm.cluster.stored_consents import stored_consents
-from metalswarm.commands.status.last_update import (
-    DeployedService,
-    compared_fleet,
-    deployed_services,
-    fleet_of_program,
-    saved_guid,
-    saved_host_keys,
-    saved_revocations,
-)
-from metalswarm.compat.releases import newer_state_warning, refuse_newer_state
+from metalswarm.commands.status.last_update import DeployedService, compared_fleet, deployed_services
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault, SettingsError
 from metalswarm.features.saved_members import members_in, unencrypted_clusters
-from metalswarm.local.local_files import check_data, is_locked
+from metalswarm.local.local_files import is_locked
 from metalswarm.logs.debug_log import hide_arguments
-from metalswarm.machine.records import HostKeys, HostRecords
-from metalswarm.machine.unsaved import find_erased, read_unsaved
+from metalswarm.machine.unsaved import find_erased
 from metalswarm.project.pulumi_cli import (
     ask_pulumi,
     check_stack_file,
@@ -39,9 +28,14 @@ from metalswarm.project.pulumi_cli import (
 from metalswarm.settings.load import Unencrypted, load_fleet
 from metalswarm.settings.reading.in_code import gives_hosts
 from metalswarm.settings.secrets.credentials import Credentials, secret_names
-from metalswarm.settings.secrets.saved_secrets import has_secrets, revealed
 from metalswarm.settings.spec import ClusterSpec, Fleet
 from metalswarm.settings.validate import known_names, natural
+from metalswarm.stored.consents import stored_consents
+from metalswarm.stored.data_directory import check_data
+from metalswarm.stored.host_records import HostKeys, HostRecords
+from metalswarm.stored.journal import read_journal
+from metalswarm.stored.state import State
+from metalswarm.stored.versions import newer_state_warning, refuse_newer_state
 from metalswarm.wait import Run
 
 
@@ -71,17 +65,20 @@ class Stack:
         """`project/stack`, with the present names. The hosts of a renamed stack know it as :attr:`Fleet.owner`."""
         return f"{project_name(self.folder)}/{self.short_name}"
 
-    def state(self) -> dict[str, Any]:
-        """Return the output of `pulumi stack export`, with the secret settings in plain text."""
-        state = dict(self._ask("stack", "export"))
-        if not has_secrets(state):
+    def state(self) -> State:
+        """Return the state, with the secret settings in plain text.
+
+        :raises PlanRefused: it has a newer format.
+        """
+        state = State(self._ask("stack", "export"))
+        if not state.has_secrets:
             return state
         hide_arguments()
-        return revealed(state, self._ask("stack", "export", "--show-secrets"))
+        return State.revealed(self._ask("stack", "export", "--show-secrets"))
 
     def unencrypted(self) -> set[str]:
         """Return the ids of the clusters that run without a private network."""
-        return unencrypted_clusters(members_in(self.state()))
+        return unencrypted_clusters(members_in(self.state().export))
 
     def history(self) -> list[dict[str, Any]]:
         """Return the last 100 operations on the stack, the newest first."""
@@ -126,7 +123,7 @@ class LastUpdate:
     :ivar killed: hosts that a killed update has changed, which the state does not show. Without `erased`.
     :ivar erased: result of :func:`find_erased`.
     :ivar unreadable: what to do about a state that cannot be read; empty if it can.
-    :ivar state: output of `pulumi stack export`; empty if it cannot be read.
+    :ivar state: without resources if it cannot be read.
     """
 
     fleet: Fleet
@@ -139,7 +136,7 @@ class LastUpdate:
     killed: tuple[str, ...] = ()
     erased: Mapping[str, int] = field(default_factory=dict)
     unreadable: str = ""
-    state: Mapping[str, Any] = field(default_factory=dict, repr=False)
+    state: State = field(default_factory=State, repr=False)
 
 
 def open_last_update(stack: str | None = None) -> LastUpdate:
@@ -157,19 +154,19 @@ def open_last_update(stack: str | None = None) -> LastUpdate:
     files, credentials = open_stack(found.name)
     data = files.data(found.folder)
     records = HostRecords(data.records)
-    installing = records.installing(files.hosts, saved_host_keys(state))
+    installing = records.installing(files.hosts, state.host_keys)
     if is_locked(data.lock):
         note = "an update is running, so hosts and services are compared with the configuration files"
         return LastUpdate(files, credentials, note, updating=True, installing=installing, state=state)
-    fleet, note = compared_fleet(files, state)
-    changes = read_unsaved(data).values()
+    fleet, note = compared_fleet(files, state.export)
+    changes = read_journal(data).values()
     erased = find_erased(files, changes, records)
     killed = sorted({change.host for change in changes if change.host} - erased.keys(), key=natural)
     return LastUpdate(
         fleet,
         credentials,
         note,
-        deployed_services(state),
+        deployed_services(state.export),
         installing=installing,
         name=found.name,
         killed=tuple(killed),
@@ -213,7 +210,7 @@ def _fleet(stack: Stack, config: Mapping[str, str], unencrypted: Unencrypted) ->
     credentials = Credentials.from_config(config, os.environ)
     document = json.loads(config.get("metalswarm:fleet") or "null")
     in_program = not gives_hosts(document, stack.folder)
-    if in_program and (fleet := fleet_of_program(stack.state())):
+    if in_program and (fleet := stack.state().program_fleet):
         return fleet, credentials
     try:
         return load_fleet(document, root=stack.folder, owner=stack.owner, unencrypted=unencrypted), credentials
@@ -231,7 +228,7 @@ def open_context(
     :param stack: None takes the one that owns the fleet, in the nearest project and the default organisation.
     :param writes: the command changes volumes, images or a cluster's state.
     :raises SettingsError: the data folder cannot be used.
-    :raises PlanRefused: it writes, and a newer release has made the last update.
+    :raises PlanRefused: it writes, and a newer version has made the last update; or the data has a newer format.
     """
     stack = stack or Stack(fleet.stack)
     data = fleet.data(stack.folder)
@@ -240,10 +237,10 @@ def open_context(
     try:
         state = stack.state()
     except SettingsError as error:
-        state, keys = {}, _local_host_keys(fleet, records, error)
+        state, keys = State(), _local_host_keys(fleet, records, error)
     else:
         # A host that has just been removed from its pool still has its key in the state.
-        saved = saved_host_keys(state)
+        saved = state.host_keys
         keys = records.host_keys({*fleet.hosts, *saved}, saved)
     if writes:
         refuse_newer_state(state, fleet.limits.downgrade)
@@ -260,9 +257,9 @@ def open_context(
         pins=keys,
         knows=lambda host: host in keys or records.knows(host),
         # An unreadable state must raise its error again, because an unknown GUID is no permission.
-        known_guid=lambda host: saved_guid(state or stack.state(), host),
-        revoked_keys=lambda: saved_revocations(state),
-        saved_members=cache(lambda: members_in(state)),
+        known_guid=lambda host: (state if state.resources else stack.state()).bmc_guid(host),
+        revoked_keys=lambda: state.revoked_keys,
+        saved_members=cache(lambda: members_in(state.export)),
         complete_advice=partial(with_renewal, fleet=fleet, used=used),
     )
 

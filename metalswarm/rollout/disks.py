@@ -71,7 +71,7 @@ def untouched_leavers(new: Fleet) -> set[str]:
 
 
 class _Record(Protocol):
-    """Fields of :class:`metalswarm.machine.records.Entry` that the decision uses."""
+    """Fields of :class:`metalswarm.stored.host_records.HostRecord` that the decision uses."""
 
     @property
     def installed(self) -> int: ...

@@ -14,7 +14,7 @@ from metalswarm.rollout.unfinished import Built
 def with_registered(
     old: FleetPlan, new: FleetPlan, stacks: Mapping[str, StacksUpdate]
 ) -> Iterator[tuple[str, StacksUpdate]]:
-    """Yield the update of each cluster's Docker stacks, with the services of release 4067d1b that it ends."""
+    """Yield the update of each cluster's Docker stacks, with the services from `pulumi_docker` that it ends."""
     for name in new.fleet.clusters:
         update = stacks.get(name, StacksUpdate({}, {}))
         if not (update.last if name in stacks else name in old.stacks or is_same_plan(old, new)):

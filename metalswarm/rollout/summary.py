@@ -12,7 +12,7 @@ from metalswarm.cluster.quorum import Member
 from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.docker.spec import PROXY_BOOLEANS, EngineSpec
 from metalswarm.docker.store import CONTAINERD_ROOT, may_use_containerd
-from metalswarm.features.plan import FEATURES, REVISIONS
+from metalswarm.features.plan import FEATURES
 from metalswarm.machine.plan import DeleteReason, DiskLoss
 from metalswarm.rollout.change import Change, Installed, Operation
 from metalswarm.rollout.disks import Erased, describe_disks, describe_kept_systems, erased_hosts, unfinished_hosts
@@ -146,7 +146,6 @@ class _Summary:
         for feature in FEATURES:
             yield from feature.describe_services(self._old, self._new, self._stacks)
         yield from self._boot_services()
-        yield from self._shared_records()
         yield from self._rest()
         yield from map(Line, describe_kept_systems(self._old, self._new, self._changes, self._installed))
 
@@ -169,18 +168,6 @@ class _Summary:
     def _boot_services(self) -> Iterator[Line]:
         was, will = ({f"{boot.place} ({boot.interface})": None for boot in of.boot} for of in (self._old, self._new))
         yield from (Line(f"the boot service is removed from {place}") for place in was if place not in will)
-
-    def _shared_records(self) -> Iterator[Line]:
-        """Name the record that releases up to 0.4 kept only in the data directory. Their hosts have no revisions."""
-        unrevised = {ready.host for ready in self._built.of("HostReady") if REVISIONS not in ready.props}
-        upgraded = unrevised & {change.host for change in self._changes if REVISIONS in change.keys}
-        for name, cluster in self._new.clusters.items():
-            known = self._known.get(name, Known())
-            if (known.homes or known.rivals) and upgraded.intersection(cluster.hosts):
-                yield Line(
-                    f"{cluster.name}: from now on, updates copy the record of its volumes' hosts from the data "
-                    "directory into the cluster (no service restarts)"
-                )
 
     def _volumes(self, erased: Collection[str]) -> Iterator[Line]:
         repaired = self._repaired_by(Verb.DRAIN)

@@ -46,6 +46,16 @@ class DataFolder:
         """Folder of the host records."""
         return self.path / "ledger" / self._name
 
+    @property
+    def format_file(self) -> Path:
+        """File with the number of the format; see :mod:`metalswarm.stored.formats`."""
+        return self.records / "format"
+
+    @property
+    def bmc_passwords(self) -> Path:
+        """Folder of the changes of BMC passwords."""
+        return self.records / "bmc"
+
     def reconfigured(self, host: str) -> Path:
         """Return the file that exists while a host may have a newer daemon.json than its `DockerEngine` has stored."""
         return self.records / "reconfigured" / host

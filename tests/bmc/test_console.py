@@ -21,8 +21,8 @@ from metalswarm.errors import HostError
 from metalswarm.host.spec import ReadySpec
 from metalswarm.machine import console_log
 from metalswarm.machine.lifecycle import begin_incarnation
-from metalswarm.machine.records import HostRecords
 from metalswarm.machine.spec import MachineSpec
+from metalswarm.stored.host_records import HostRecords
 from metalswarm.wait import Run
 from tests.bmc.conftest import make_pool
 from tests.bmc.simulator import PASSWORD, SimulatedBmc

@@ -13,7 +13,7 @@ from lab.bmc.session import Behaviour
 from lab.faults.kinds import kind_named
 from lab.redfish.http import make_certificate
 from lab.redfish.responder import Responder as RedfishResponder
-from metalswarm.bmc.password_journal import Change, Phase, Records, spell
+from metalswarm.bmc.password_journal import Records
 from metalswarm.commands.doctor.examine import examine
 from metalswarm.commands.doctor.report import CHECKS, Examination
 from metalswarm.context import Context
@@ -23,6 +23,7 @@ from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.sections.docker import DockerSpec
 from metalswarm.settings.sections.limits import Deadlines, Limits
 from metalswarm.settings.spec import Fleet, HostFacts, HostSpec, OnLeave, PowerState, Purpose, ReadyFloors
+from metalswarm.stored.bmc_passwords import Change, Phase, spell
 from metalswarm.wait import Run
 from tests.bmc.faults import BlackHole
 from tests.waiting import wait_for

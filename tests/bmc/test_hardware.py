@@ -23,6 +23,7 @@ from metalswarm.commands.status import hardware
 from metalswarm.errors import InputError, SettingsError
 from metalswarm.project import locks
 from metalswarm.project.stack import Stack
+from metalswarm.stored.state import State
 from tests.bmc.ipmi.conftest import PASSWORD, USER
 from tests.lab.advice import advice_of, parts_of
 from tests.waiting import wait_for
@@ -77,7 +78,7 @@ def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, request: pytest.Fix
     made = Project(tmp_path, getattr(request, "param", "ipmi"))
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(Stack, "name", "dev")
-    monkeypatch.setattr(Stack, "state", lambda self: {})
+    monkeypatch.setattr(Stack, "state", lambda self: State())
     monkeypatch.setattr(Stack, "config", lambda self: made.config())
     monkeypatch.setattr(locks, "is_held_by_killed_run", lambda folder, name: False)
     monkeypatch.setattr(doctor_bmc, "SLOW_LOGIN", 600.0)  # a busy machine must add no finding

@@ -67,9 +67,9 @@ class Workstation:
         (self.folder / "config.json").write_text(json.dumps(values))
         settings = pack(load_fleet(self.fleet, root=self.folder, owner=OWNER))
         resources = [
-            {"type": "metalswarm:FleetPlan", "inputs": {"settings": settings}},
+            {"type": "pulumi-python:dynamic/metalswarm:FleetPlan", "inputs": {"settings": settings}},
             *(
-                {"type": "metalswarm:BootDevice", "outputs": {"host": host, "bmc_guid": guid}}
+                {"type": "pulumi-python:dynamic/metalswarm:BootDevice", "outputs": {"host": host, "bmc_guid": guid}}
                 for host, guid in self.applied.items()
             ),
         ]

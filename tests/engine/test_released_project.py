@@ -9,8 +9,8 @@ import shutil
 
 import pytest
 
-from metalswarm.machine.unsaved import read_unsaved
 from metalswarm.settings.data_folder import DataFolder
+from metalswarm.stored.journal import read_journal
 from tests.engine.project import CHECKOUT, Project
 from tests.engine.test_released import assert_upgrade, secrets_of
 
@@ -37,7 +37,7 @@ def test_the_project_announces_the_upgrade_and_a_killed_update(data, pulumi_bin)
 
     data.journal.parent.mkdir(exist_ok=True)
     shutil.copy(RELEASE / "unsaved-team.prod.jsonl", data.journal)
-    assert [(one.host, one.kind, one.ended) for one in read_unsaved(data).values()] == [("n1", "DockerEngine", False)]
+    assert [(one.host, one.kind, one.ended) for one in read_journal(data).values()] == [("n1", "DockerEngine", False)]
     shown = team.preview().expect()
     assert "killed" in shown.output
     steps = shown.steps()

@@ -8,8 +8,8 @@ from typing import Any
 from metalswarm.actions import Action, Verb
 from metalswarm.commands.review.events import read_preview
 from metalswarm.commands.review.report import Report
-from metalswarm.logs.update_log import read_log
 from metalswarm.settings.data_folder import DataFolder
+from metalswarm.stored.update_logs import read_log
 from tests.engine.project import Outcome, Project
 
 

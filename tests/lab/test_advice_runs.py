@@ -13,6 +13,7 @@ COVERS = (
     "metalswarm/runtime/provider",
     "metalswarm/runtime/program/settle.py",
     "metalswarm/machine/unsaved.py",
+    "metalswarm/stored/journal.py",
 )
 
 AGENT = "/var/tmp/agent"

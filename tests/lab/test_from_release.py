@@ -10,7 +10,7 @@ from tests.lab.other_commit import use_checkout, use_commit
 from tests.lab.stack import LabStack, busybox_image
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
-COVERS = ("metalswarm/compat", "metalswarm/volumes", "metalswarm/features")
+COVERS = ("metalswarm/stored", "metalswarm/volumes", "metalswarm/features")
 
 HOSTS = ("n1", "n2")
 

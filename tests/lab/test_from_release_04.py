@@ -13,7 +13,7 @@ from tests.lab.other_commit import use_checkout, use_commit
 from tests.lab.stack import LabStack
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
-COVERS = ("metalswarm/compat", "metalswarm/compose", "metalswarm/deployment", "metalswarm/features")
+COVERS = ("metalswarm/stored", "metalswarm/compose", "metalswarm/deployment", "metalswarm/features")
 
 HOSTS, IMAGE = ("n1", "n2"), {"image": "busybox:1.37"}
 SERVICES = {

@@ -17,7 +17,7 @@ from tests.waiting import wait_for
 from tests.webhook import Webhook
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("metalswarm/compat", "metalswarm/compose", "metalswarm/deployment", "metalswarm/features")
+COVERS = ("metalswarm/stored", "metalswarm/compose", "metalswarm/deployment", "metalswarm/features")
 
 ORDERED = "ordered.test"
 """Second domain of the site, whose certificate comes from the ACME server."""

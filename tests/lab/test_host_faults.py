@@ -22,13 +22,13 @@ from metalswarm.host.spec import ReadyResult, ReadySpec
 from metalswarm.machine.boot import arm_boot
 from metalswarm.machine.lifecycle import begin_incarnation
 from metalswarm.machine.power import reach_power
-from metalswarm.machine.records import HostRecords
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.settings.access import Access, BmcAddress, BmcProtocol
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.sections.docker import DockerSpec
 from metalswarm.settings.sections.limits import Deadlines, Limits
 from metalswarm.settings.spec import Fleet, OnLeave, ReadyFloors
+from metalswarm.stored.host_records import HostRecords
 from metalswarm.swarm.membership.join import ensure_node
 from metalswarm.wait import Run
 from tests.lab.fleets import MemoryRecord, Rack, reinstall, together, within

@@ -11,14 +11,14 @@ import pytest
 
 from metalswarm.commands.cluster_backup.backup import backup_folder
 from metalswarm.errors import SettingsError
-from metalswarm.local.local_files import check_data
-from metalswarm.machine.records import Entry, HostRecords
-from metalswarm.machine.unsaved import read_unsaved
 from metalswarm.runtime.provider.presence import Presence
 from metalswarm.runtime.provider.session import Session
 from metalswarm.runtime.provider.unsaved import warnings
 from metalswarm.settings.data_folder import DataFolder
 from metalswarm.settings.spec import Fleet
+from metalswarm.stored.data_directory import check_data
+from metalswarm.stored.host_records import HostRecord, HostRecords
+from metalswarm.stored.journal import read_journal
 from tests.unit.small_fleet import OWNER, document, small_fleet
 
 
@@ -133,22 +133,22 @@ def test_two_machines_move_their_data_and_lose_none(tmp_path: Path, share: Path)
     for age, root in enumerate(roots):
         data = fleet_in(root, ".metalswarm").data(root)
         records = HostRecords(data.records)
-        records.write("n1", Entry(3 - age))
-        records.write(f"n{age + 2}", Entry(1))
+        records.write("n1", HostRecord(3 - age))
+        records.write(f"n{age + 2}", HostRecord(1))
         os.utime(data.records / "n1.json", (1_800_000_000 - age * 3600,) * 2)
         data.backups.mkdir(parents=True)
         (data.backups / f"blue-{age}.backup").touch(mode=0o600)
         killed(data, ("n4/g1/node", ("delete", "create")[age]), (f"n4/g1/{age}", "create"))
         other = DataFolder(data.path, "shop/test")
-        HostRecords(other.records).write("n1", Entry(1))
+        HostRecords(other.records).write("n1", HostRecord(1))
     for root in roots:
         move(root, fleet_in(root, str(share)).data(root))
 
     data = DataFolder(share, OWNER)
     records = HostRecords(data.records)
-    assert [records.read(host) for host in ("n1", "n2", "n3")] == [Entry(3), Entry(1), Entry(1)]
+    assert [records.read(host) for host in ("n1", "n2", "n3")] == [HostRecord(3), HostRecord(1), HostRecord(1)]
     assert {path.name for path in data.backups.iterdir()} == {"blue-0.backup", "blue-1.backup"}
-    changes = read_unsaved(data)
+    changes = read_journal(data)
     assert changes.keys() == {"n4/g1/node", "n4/g1/0", "n4/g1/1"}
     assert changes["n4/g1/node"].operation == "delete", "the journal that was in the folder first is the younger one"
     assert data.journal.stat().st_mode & 0o777 == 0o600
@@ -160,7 +160,7 @@ def test_two_machines_move_their_data_and_lose_none(tmp_path: Path, share: Path)
 def test_a_link_to_the_share_needs_no_move(tmp_path: Path, share: Path) -> None:
     (tmp_path / ".metalswarm").symlink_to(share)
     data = fleet_in(tmp_path, str(share)).data(tmp_path)
-    HostRecords(data.records).write("n1", Entry(1))
+    HostRecords(data.records).write("n1", HostRecord(1))
     check_data(data, tmp_path)
 
 
@@ -168,7 +168,7 @@ def test_a_preview_names_the_move_and_changes_nothing(
     tmp_path: Path, share: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
-    HostRecords(small_fleet(tmp_path).data(tmp_path).records).write("n1", Entry(1))
+    HostRecords(small_fleet(tmp_path).data(tmp_path).records).write("n1", HostRecord(1))
     before = sorted(tmp_path.rglob("*"))
     fleet = fleet_in(tmp_path, str(share))
     monkeypatch.setattr(pulumi.runtime, "is_dry_run", lambda: True)

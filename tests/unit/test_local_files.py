@@ -7,8 +7,9 @@ from pathlib import Path
 import pytest
 
 from metalswarm.errors import SettingsError
-from metalswarm.local.local_files import check_data, create_files, needed, write_file
+from metalswarm.local.local_files import create_files, needed, write_file
 from metalswarm.settings.data_folder import DataFolder
+from metalswarm.stored.data_directory import check_data
 
 
 def test_host_records_need_no_folder_yet_and_a_check_makes_none(tmp_path: Path) -> None:

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm.local.local_files import left_behind
 from metalswarm.paths import is_dir, is_file, path_exists
 from metalswarm.settings.data_folder import DataFolder
+from metalswarm.stored.data_directory import left_behind
 from tests.unit.test_host_python import modules_on_hosts
 from tools.cache import ROOT
 

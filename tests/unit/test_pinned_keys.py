@@ -12,10 +12,10 @@ from metalswarm.consul.connect import member_api
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault
-from metalswarm.machine.records import HostKeys
 from metalswarm.settings.access import Access
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.ssh.pool import SshPool
+from metalswarm.stored.host_records import HostKeys
 from metalswarm.wait import Run
 from tests.unit.small_fleet import small_fleet
 

@@ -10,9 +10,9 @@ from metalswarm.commands.report.page import render_page
 from metalswarm.compose.stacks import read_sources
 from metalswarm.context import Context
 from metalswarm.logs.debug_log import logged
-from metalswarm.logs.update_log import UpdateLog
 from metalswarm.runtime.provider.session import Session
 from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.stored.update_logs import UpdateLog
 from metalswarm.swarm.stacks_values import read_values
 from metalswarm.swarm.tasks.task_errors import TaskErrors
 from metalswarm.wait import Run

@@ -11,11 +11,11 @@ from pathlib import Path
 import pytest
 
 from metalswarm.commands.cluster_backup.backup import check_snapshot, unseal
-from metalswarm.compat.releases import RELEASE
-from metalswarm.logs.update_log import read_logs
-from metalswarm.machine.records import HostRecords
 from metalswarm.settings.codec import decode
 from metalswarm.settings.data_folder import DataFolder
+from metalswarm.stored.host_records import HostRecords
+from metalswarm.stored.update_logs import read_logs
+from metalswarm.stored.versions import VERSION_KEY
 from metalswarm.volumes.records.known import Known
 
 RELEASED = Path(__file__).parents[1] / "released"
@@ -43,7 +43,7 @@ def read_as_json(data, host):
 def test_the_state_was_written_by_the_commit_of_its_release(release):
     """Earlier states do not name their release."""
     resources = json.loads((RELEASED / release / "dev.json").read_text())["deployment"]["resources"]
-    (written_by,) = {one["inputs"][RELEASE] for one in resources if RELEASE in one.get("inputs", {})}
+    (written_by,) = {one["inputs"][VERSION_KEY] for one in resources if VERSION_KEY in one.get("inputs", {})}
     assert written_by.startswith(f"{release}.")
     assert f"+g{COMMITS[release]}" in written_by
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm.logs.update_log import UpdateLog, read_log, read_logs
+from metalswarm.stored.update_logs import UpdateLog, read_log, read_logs
 
 N4 = "urn:pulumi:dev::shop::metalswarm:index:ReadyHost$pulumi-python:dynamic/metalswarm:Power::n4"
 

@@ -25,7 +25,7 @@ def test_windows_gets_one_sentence_that_points_to_wsl(program: str) -> None:
 def test_commands_and_pulumi_runs_use_nothing_that_only_linux_has() -> None:
     """The other packages have scripts for the hosts, which run Linux."""
     patterns = ("metalswarm/*.py", "providers/**/*", "components/**/*")
-    patterns += tuple(f"metalswarm/{name}/**/*" for name in ("cli", "compat", "project", "runtime"))
+    patterns += tuple(f"metalswarm/{name}/**/*" for name in ("cli", "project", "runtime", "stored"))
     files = [path for pattern in patterns for path in CHECKOUT.glob(pattern) if path.is_file()]
     texts = {path: path.read_text() for path in files if path.suffix != ".pyc"}
     assert CHECKOUT / "metalswarm/project/workflows/ci.sh" in texts

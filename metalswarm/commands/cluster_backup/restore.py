@@ -13,9 +13,9 @@ from metalswarm.errors import HostError, PlanRefused
 from metalswarm.host.connection import connect
 from metalswarm.local.manual import manual
 from metalswarm.machine.observe import is_off
-from metalswarm.machine.records import HostRecords
 from metalswarm.settings.spec import HostFacts
 from metalswarm.ssh.session import Ssh
+from metalswarm.stored.host_records import HostRecords
 from metalswarm.swarm.contents import is_empty
 from metalswarm.swarm.managers import ReachableManagers
 

@@ -15,9 +15,9 @@ from metalswarm.features.backups.history import History
 from metalswarm.features.backups.plan import FEATURE
 from metalswarm.features.backups.sealing import ClusterState, StateKeys
 from metalswarm.host.connection import connect_quietly
-from metalswarm.machine.records import HostRecords
 from metalswarm.parallel import in_parallel
 from metalswarm.ssh.session import Ssh
+from metalswarm.stored.host_records import HostRecords
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.volumes.backups.backup_paths import SCRIPT
 from metalswarm.volumes.backups.repositories import BACKUP, list_repositories

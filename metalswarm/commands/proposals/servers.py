@@ -3,16 +3,15 @@
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from metalswarm.cluster.preview import names_in_short, sentence
-from metalswarm.commands.status.last_update import resource_outputs
 from metalswarm.host.hardware import MEASURED
-from metalswarm.machine.records import Entry
 from metalswarm.settings.sections.requirements import spell_size
 from metalswarm.settings.spec import Fleet, HostSpec, ReadyFloors
 from metalswarm.settings.validate import natural
 from metalswarm.settings.values.fields import size_of
+from metalswarm.stored.host_records import HostRecord
+from metalswarm.stored.state import State
 
 
 @dataclass(frozen=True)
@@ -30,19 +29,16 @@ class Server:
     memory: int = 0
 
 
-def known_servers(fleet: Fleet, state: Mapping[str, Any], records: Mapping[str, Entry]) -> dict[str, Server]:
+def known_servers(fleet: Fleet, state: State, records: Mapping[str, HostRecord]) -> dict[str, Server]:
     """Return all hosts in pools with what is known of them.
 
-    :param state: output of `pulumi stack export`.
     :param records: of earlier updates, by host. The state has no hardware of a host that is free.
     """
-    installed = {one["host"]: int(one.get("installed", 0)) for one in resource_outputs(state, "BootDevice")}
-    hardware = {
-        one["host"]: one["report"]["hardware"] for one in resource_outputs(state, "HostReady") if "report" in one
-    }
+    installed = {boot["host"]: int(boot.get("installed", 0)) for boot in state.outputs("BootDevice")}
+    hardware = {ready["host"]: ready["report"]["hardware"] for ready in state.outputs("HostReady") if "report" in ready}
     found = {}
     for name, host in fleet.hosts.items():
-        entry = records.get(name, Entry(0))
+        entry = records.get(name, HostRecord(0))
         known = hardware.get(name) or entry.hardware
         memory = size_of(known["memory"]) if known.get("memory") else 0
         found[name] = Server(host, max(installed.get(name, 0), entry.installed), int(known.get("cpus", 0)), memory)

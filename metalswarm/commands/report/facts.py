@@ -181,7 +181,7 @@ def page_of(
     """Return what the page shows.
 
     :param operations: of the last update; empty if there is no log of it.
-    :param needs: result of :func:`metalswarm.commands.status.timeline.needs_of`.
+    :param needs: as in :func:`metalswarm.commands.status.timeline.longest_path`.
     """
     racks: dict[str, list[Tile]] = {}
     for name in sorted(found.hosts, key=natural):

@@ -6,12 +6,11 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from metalswarm.cluster.diff import BEGUN
-from metalswarm.compat.plan import stack_digests
 from metalswarm.deployment.record import stack_of
-from metalswarm.settings.codec import plain_values, unpack
-from metalswarm.settings.reading.in_code import COMPONENT_TYPE
+from metalswarm.settings.codec import plain_values
 from metalswarm.settings.spec import Fleet, HostFacts, HostSpec
 from metalswarm.settings.validate import natural
+from metalswarm.stored.state import State
 
 # A changed role of a host is a difference of the host.
 _MEMBERS = ("managers", "workers", "consul_servers", "container_managers")
@@ -19,59 +18,13 @@ _STACKS = ("stacks", "workloads", "safe_updates")
 
 
 def applied_fleet(state: Mapping[str, Any]) -> Fleet | None:
-    """Return the settings of the last update; None without one.
-
-    :param state: output of `pulumi stack export`.
-    """
-    # Release 4067d1b stored them in `AppliedSettings`.
-    found = (
-        one["inputs"].get("settings") for kind in ("FleetPlan", "AppliedSettings") for one in _resources(state, kind)
-    )
-    settings = next(filter(None, found), None)
-    return unpack(Fleet, settings) if settings else None
-
-
-def fleet_of_program(state: Mapping[str, Any]) -> Fleet | None:
-    """Return the settings of the last update if the program has them in Python, not the stack file.
-
-    :param state: output of `pulumi stack export`.
-    """
-    types = (one["type"] for one in (state.get("deployment") or {}).get("resources") or [])
-    in_program = any(kind.endswith(":Swarm") or kind.startswith(COMPONENT_TYPE) for kind in types)
-    return applied_fleet(state) if in_program else None
-
-
-def was_updated(state: Mapping[str, Any]) -> bool:
-    """Return True if an update has begun to change hosts, and the stack was not destroyed since.
-
-    :param state: output of `pulumi stack export`.
-    """
-    return any(_resources(state, "FleetPlan"))
+    """Return the settings of the last update; None without one."""
+    return State(state).fleet
 
 
 def saved_host_keys(state: Mapping[str, Any]) -> dict[str, str]:
-    """Return the SSH host key that the last update found on each host.
-
-    :param state: output of `pulumi stack export`.
-    """
-    ready = resource_outputs(state, "HostReady")
-    return {found["host"]: found["host_key"] for found in ready if found.get("host_key")}
-
-
-def saved_revocations(state: Mapping[str, Any]) -> dict[str, str]:
-    """Return the names of the SSH keys that the stack has revoked, by digest."""
-    return next((dict(plan["inputs"].get("revoked_keys", {})) for plan in _resources(state, "FleetPlan")), {})
-
-
-def saved_guid(state: Mapping[str, Any], host: str) -> str:
-    """Return the GUID that the last update found on a host's BMC; empty if there is none."""
-    found = (one.get("bmc_guid") for one in resource_outputs(state, "BootDevice") if one.get("host") == host)
-    return str(next(found, None) or "")
-
-
-def resource_outputs(state: Mapping[str, Any], kind: str) -> Iterator[Mapping[str, Any]]:
-    """Yield the outputs of each resource of a type, without those that are being deleted."""
-    return (one["outputs"] for one in _resources(state, kind) if not one.get("delete") and one.get("outputs"))
+    """Return the SSH host key that the last update found on each host."""
+    return State(state).host_keys
 
 
 def compared_fleet(files: Fleet, state: Mapping[str, Any]) -> tuple[Fleet, str]:
@@ -143,7 +96,7 @@ def unfinished_stacks(state: Mapping[str, Any], cluster: str, names: Collection[
     :param cluster: its id.
     """
     plan = next(_resources(state, "FleetPlan"), None)
-    planned = stack_digests(plan["inputs"]).get(cluster, {}) if plan else {}
+    planned = plan["inputs"].get("stacks", {}).get(cluster, {}) if plan else {}
     outputs = _outputs_of_stacks(state, cluster)
     done = (outputs.get("stacks") or {}) if "deployed" in outputs else {}
     found = {name for name in names if name not in done or done[name] != planned.get(name, done[name])}
@@ -162,7 +115,8 @@ def stopped_stacks(state: Mapping[str, Any], cluster: str) -> set[str]:
 
 
 def _outputs_of_stacks(state: Mapping[str, Any], cluster: str) -> Mapping[str, Any]:
-    return next((one for one in resource_outputs(state, "DockerStacks") if one.get("cluster") == cluster), {})
+    stored = (stacks.get("outputs") or {} for stacks in _resources(state, "DockerStacks") if not stacks.get("delete"))
+    return next((outputs for outputs in stored if outputs.get("cluster") == cluster), {})
 
 
 def _deployed(stacks: Mapping[str, Any], unfinished: Collection[str]) -> dict[str, DeployedService]:

@@ -5,7 +5,6 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from statistics import median
-from typing import Any
 
 from metalswarm.cluster.fleet_plan import is_dropped, resources_above
 from metalswarm.logs.update_log import Operation
@@ -122,17 +121,6 @@ def _sum(times: Iterable[float | None]) -> float | None:
     return None if None in known else sum(time for time in known if time)
 
 
-def needs_of(state: Mapping[str, Any]) -> dict[str, tuple[str, ...]]:
-    """Return the resources that each resource needs, by URN.
-
-    :param state: output of `pulumi stack export`.
-    """
-    resources = (state.get("deployment") or {}).get("resources") or []
-    return {
-        one["urn"]: (*one.get("dependencies", ()), *([one["parent"]] if "parent" in one else [])) for one in resources
-    }
-
-
 def longest_path(
     fleet: Fleet, operations: Iterable[Operation], needs: Mapping[str, Collection[str]]
 ) -> list[Operation]:
@@ -140,7 +128,7 @@ def longest_path(
 
     Each began when the one before ended: an operation on the same host, or on a resource that it needs.
 
-    :param needs: result of :func:`needs_of`.
+    :param needs: URNs of the resources that each resource needs, by URN.
     """
     ended = left = sorted((one for one in operations if one.ended), key=lambda one: one.ended or 0)
     path: list[Operation] = []

@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterable, Mapping
 
 import typer
 
-from metalswarm.commands.status.last_update import was_updated
 from metalswarm.errors import InputError, SettingsError
 from metalswarm.project.pulumi_cli import store_secret
 from metalswarm.project.setup.ssh import Key
@@ -49,7 +48,7 @@ def ensure_secrets(
 
 
 def _new_seed(stack: Stack, setting: str) -> str:
-    if was_updated(stack.state()):
+    if stack.state().was_updated:
         raise SettingsError(
             [f"{setting}: is missing, but {stack.owner} already has hosts, which a new seed cannot manage"],
             next_step=f"`pulumi config set --secret {setting}` (asks for your copy of the seed). If the hosts "

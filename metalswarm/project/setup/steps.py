@@ -5,7 +5,6 @@ from collections.abc import Mapping, Sequence
 
 import typer
 
-from metalswarm.commands.status.last_update import was_updated
 from metalswarm.errors import MetalError
 from metalswarm.project.new_project import LOAD_ENVRC, PROGRAM_SECRETS
 from metalswarm.project.official_compose import provide_compose
@@ -51,7 +50,7 @@ def set_up(
 
     credentials = ensure_secrets(stack, names, key_for, logins)
     # In a running cluster, a new `host_key` is a change of the host.
-    if fleet and host_keys and not was_updated(stack.state()):
+    if fleet and host_keys and not stack.state().was_updated:
         for line in record_host_keys(fleet, host_keys, stack.folder, inventories):
             typer.echo(line)
     credentials.check(names)

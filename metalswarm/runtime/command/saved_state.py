@@ -10,13 +10,13 @@ from metalswarm.errors import SettingsError
 from metalswarm.runtime.command import cli_process
 from metalswarm.runtime.command.pulumi_cli import ask_pulumi
 from metalswarm.runtime.command.selected import RUN, full_name, stack_of_command
-from metalswarm.settings.secrets.saved_secrets import has_secrets, revealed
+lazy from metalswarm.stored.state import State  # the export begins before the slow imports
 
 _LOCK = threading.Lock()
 
 
 def read_ahead() -> None:
-    """Begin to export the state of the running command. :func:`read_state` returns it, or reports the failure."""
+    """Begin to export the state of the running command. :func:`load_state` returns it, or reports the failure."""
 
     def export() -> None:
         with _LOCK:
@@ -27,25 +27,27 @@ def read_ahead() -> None:
         threading.Thread(target=export, name="state-export", daemon=True).start()
 
 
-def read_state(owner: str) -> dict[str, Any]:
-    """Return the output of `pulumi stack export`, which runs once in this process.
+def load_state(owner: str) -> State:
+    """Return the state, which is exported once in this process. Secret settings are encrypted.
 
     :param owner: `project/stack`.
     :raises SettingsError: it cannot be read.
+    :raises PlanRefused: it has a newer format.
     """
-    return _read(owner)
+    return State(read_state(owner))
 
 
-def read_revealed_state(owner: str) -> dict[str, Any]:
+def load_revealed_state(owner: str) -> State:
     """Return the state with the secret settings in plain text.
 
     :raises SettingsError: it cannot be read, or cannot be decrypted because the user has typed the passphrase.
     """
-    state = _read(owner)
-    return revealed(state, _read(owner, "--show-secrets")) if has_secrets(state) else state
+    state = load_state(owner)
+    return State.revealed(read_state(owner, "--show-secrets")) if state.has_secrets else state
 
 
-def _read(owner: str, *options: str) -> dict[str, Any]:
+def read_state(owner: str, *options: str) -> dict[str, Any]:
+    """Return the output of `pulumi stack export`, which only :class:`State` interprets."""
     with _LOCK:
         found = _export(RUN.stack_of(owner), *options)
     if isinstance(found, str):

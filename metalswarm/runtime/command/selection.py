@@ -8,7 +8,8 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
-from typing import Any
+
+from metalswarm.stored.resource import StoredResource
 
 
 @dataclass(frozen=True)
@@ -62,15 +63,12 @@ class Selection:
         flags = {"--target": self.targets, "--exclude": self.excludes, "--exclude-protected": self.keeps_protected}
         return next((name for name, given in flags.items() if given), "")
 
-    def among(self, resources: Sequence[Mapping[str, Any]], *, destroys: bool) -> set[str]:
+    def among(self, resources: Sequence[StoredResource], *, destroys: bool) -> set[str]:
         """Return the URNs of the selected resources.
 
         :param resources: of the state, which lists each one after those that it needs.
         """
-        needs = {
-            one["urn"]: {one.get("parent"), one.get("provider", "").rpartition("::")[0], *one.get("dependencies", ())}
-            for one in resources
-        }
+        needs = {resource.urn: set(resource.needs) for resource in resources}
         named = {urn for urn in needs if _matches(urn, self.targets or self.excludes)}
         if self.dependents or (destroys and self.targets):
             for urn, needed in needs.items():
@@ -78,7 +76,7 @@ class Selection:
                     named.add(urn)
         kept = needs.keys() - named if self.targets else named
         if self.keeps_protected:
-            kept |= {one["urn"] for one in resources if one.get("protect")}
+            kept |= {resource.urn for resource in resources if resource.protected}
         if destroys:
             for urn in reversed(needs):
                 if urn in kept:

@@ -9,10 +9,10 @@ from metalswarm.runtime.command import cli_process, saved_state
 
 def read_members(owner: str) -> dict[str, Member]:
     """:raises SettingsError: the state cannot be read."""
-    state = saved_state.read_state(owner)
-    if '"ciphertext"' in json.dumps(member_resources(state)):
-        state = saved_state.read_revealed_state(owner)
-    return members_in(state)
+    state = saved_state.load_state(owner)
+    if '"ciphertext"' in json.dumps(member_resources(state.export)):
+        state = saved_state.load_revealed_state(owner)
+    return members_in(state.export)
 
 
 def read_unencrypted(owner: str) -> set[str]:

@@ -12,12 +12,9 @@ from metalswarm.cluster.diff import plain
 from metalswarm.cluster.dissolving import SwarmContents, describe_known, latest_contents
 from metalswarm.cluster.partial import Part
 from metalswarm.commands.review.report import Report
-from metalswarm.compat.plan import read_plan
-from metalswarm.compat.releases import refuse_newer_state
 from metalswarm.errors import PlanRefused, SettingsError
-from metalswarm.machine.unsaved import read_unsaved
 from metalswarm.rollout.destroying import Destruction, forbidden_destroy
-from metalswarm.runtime.command.saved_state import read_state
+from metalswarm.runtime.command.saved_state import load_state
 from metalswarm.runtime.command.selected import for_stack
 from metalswarm.runtime.program.contents import read_contents
 from metalswarm.runtime.provider.partial import check_destroy
@@ -26,13 +23,17 @@ from metalswarm.runtime.server import DESTROY, SUMMARY
 from metalswarm.settings.codec import decode
 from metalswarm.settings.sections.limits import DestroyRule
 from metalswarm.settings.spec import Fleet
+from metalswarm.stored.journal import read_journal
+from metalswarm.stored.migrations.fleet_plan import FORMAT_1_KEYS
+from metalswarm.stored.plan import read_plan
+from metalswarm.stored.versions import refuse_newer_state
 from metalswarm.volumes.records.known import read_known
 
 if TYPE_CHECKING:
     from metalswarm.components.internal.fleet import BuiltFleet
 
 
-_OUTPUTS = ("clusters", "contents", "hosts", "observed", "settings", "stacks")
+_OUTPUTS = ("contents", "observed", "settings", "stacks", *FORMAT_1_KEYS)
 
 
 async def describe_destroy(fleet: Fleet, built: BuiltFleet) -> bool:
@@ -50,7 +51,7 @@ async def describe_destroy(fleet: Fleet, built: BuiltFleet) -> bool:
         raise pulumi.RunError(for_stack(refusal, pulumi.get_stack()))
     try:
         with suppress(SettingsError):  # the provider's guards decide about an unreadable state
-            refuse_newer_state(read_state(fleet.owner), fleet.limits.downgrade)
+            refuse_newer_state(load_state(fleet.owner), fleet.limits.downgrade)
         parts = check_destroy(fleet.owner)
         # The provider would refuse too, but the engine drops `DockerStacks` from the state without asking it.
         if fleet.limits.destroy is DestroyRule.REFUSE and (not parts or any(part.selected for part in parts)):
@@ -73,7 +74,7 @@ async def _report(fleet: Fleet, built: BuiltFleet, parts: Sequence[Part]) -> Rep
     observed = latest_contents(*({id_: decode(SwarmContents, seen) for id_, seen in of.items()} for of in sources))
     texts = stored.get("contents", {})
     contents = {id_: describe_known(plan, id_, observed.get(id_), texts.get(id_, "")) for id_ in plan.fleet.clusters}
-    resources = read_resources(fleet.owner, read_unsaved(fleet.data(Path.cwd())).values())
+    resources = read_resources(fleet.owner, read_journal(fleet.data(Path.cwd())).values())
     volumes = {id_: read_known(fleet, id_, Path.cwd()) for id_ in plan.fleet.clusters}
     destruction = Destruction(plan.fleet, fleet, resources, parts, volumes)
     lines = destruction.summarise(observed, contents)

@@ -8,7 +8,7 @@ from threading import Event
 import pulumi
 from pulumi.runtime import stack as sdk
 
-from metalswarm.errors import SettingsError
+from metalswarm.errors import MetalError
 from metalswarm.runtime.command.cli_process import find_cli
 from metalswarm.runtime.program.exiting import exit_cleanly
 
@@ -34,13 +34,13 @@ def _check(owner: str) -> None:
     cli = find_cli()
     if cli is None or cli.command not in ("up", "update", "preview"):
         return
-    from metalswarm.runtime.command.saved_state import read_state
+    from metalswarm.runtime.command.saved_state import load_state
 
     try:
-        resources = (read_state(owner)["deployment"] or {}).get("resources") or ()
-    except SettingsError:
+        had_hosts = load_state(owner).was_updated
+    except MetalError:
         return  # The provider still refuses.
-    if any(one["type"].endswith("/metalswarm:FleetPlan") for one in resources):
+    if had_hosts:
         exit_cleanly()
         raise pulumi.RunError(
             f"the program has no hosts any more, so this update would delete all of {owner}; nothing was touched\n"

@@ -8,7 +8,7 @@ from pulumi.runtime.proto import resource_pb2
 from pulumi.runtime.settings import SETTINGS, get_monitor
 
 from metalswarm.cluster.rollout_state.registrations import Registrations
-from metalswarm.settings.secrets.saved_secrets import OURS
+from metalswarm.stored.resource import OURS
 
 # Far longer than the engine needs from a registration to its operation.
 _SILENT_SECONDS = 30.0

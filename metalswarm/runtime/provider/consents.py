@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING, Any
 
 from metalswarm.cluster.consents import Used, after_success, all_given, with_renewal, without_used
 from metalswarm.cluster.fleet_plan import FleetPlan
-from metalswarm.cluster.stored_consents import pending_deletions, stored_consents, used_by_unknown_update
 from metalswarm.errors import MetalError, SettingsError
-from metalswarm.runtime.command.saved_state import read_state
+from metalswarm.runtime.command.saved_state import load_state
 from metalswarm.settings.spec import Fleet
+from metalswarm.stored.consents import pending_deletions, stored_consents, used_by_unknown_update
 
 if TYPE_CHECKING:
     from metalswarm.context import Context
@@ -66,7 +66,7 @@ class Consents:
         consents, deletions = after_success(self._written, self._used or {}), []
         if consents:
             with suppress(SettingsError):  # the next run then takes the deletions for done, which allows less
-                deletions = pending_deletions(read_state(owner), self._written)
+                deletions = pending_deletions(load_state(owner), self._written)
         return {"consents": consents, "deletions": deletions}
 
     def explained(self, text: str) -> str:
@@ -86,6 +86,6 @@ class Consents:
 def _read(owner: str) -> Used | None:
     """Return None if the state cannot be read."""
     try:
-        return stored_consents(read_state(owner))
+        return stored_consents(load_state(owner))
     except SettingsError:
         return None

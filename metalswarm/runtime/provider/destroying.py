@@ -5,7 +5,6 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from metalswarm.compat.releases import refuse_newer_state
 from metalswarm.errors import ClusterError, HostError, SettingsError
 from metalswarm.rollout.destroying import Destruction, refuse_unannounced
 from metalswarm.runtime.command import saved_state
@@ -14,6 +13,7 @@ from metalswarm.runtime.provider.partial import check_destroy
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.provider.stack_state import may_reinstall, read_resources
 from metalswarm.settings.codec import encode
+from metalswarm.stored.versions import refuse_newer_state
 from metalswarm.volumes.records.known import read_known
 
 if TYPE_CHECKING:
@@ -36,7 +36,7 @@ def _prepare(owner: str) -> None:
 
     ctx = process.ctx(owner)
     with suppress(SettingsError):  # the guards below decide about an unreadable state
-        refuse_newer_state(saved_state.read_state(owner), ctx.fleet.limits.downgrade)
+        refuse_newer_state(saved_state.load_state(owner), ctx.fleet.limits.downgrade)
     parts = check_destroy(owner)
     built = read_resources(owner, process.unsaved.earlier(owner).values())
     volumes = {cluster: read_known(ctx.fleet, cluster, Path.cwd()) for cluster in ctx.fleet.clusters}

@@ -3,12 +3,12 @@
 from contextvars import copy_context
 from importlib import import_module
 
-from metalswarm.compat.classes import present_name
 from metalswarm.errors import MetalError
 from metalswarm.machine.plan import DeleteReason
-from metalswarm.machine.unsaved import UnsavedChange, find_leftovers
+from metalswarm.machine.unsaved import find_leftovers
 from metalswarm.parallel import in_background
 from metalswarm.runtime.provider.process import process
+from metalswarm.stored.journal import UnsavedChange
 
 
 def find(owner: str, host: str) -> list[UnsavedChange]:
@@ -40,7 +40,7 @@ def remove(owner: str, host: str) -> None:
     """
     for change in find(owner, host):
         module, _, name = change.provider.partition(":")
-        getattr(import_module(present_name(module, name)), name)().end(change.id, dict(change.props))
+        getattr(import_module(module), name)().end(change.id, dict(change.props))
 
 
 def remove_others(owner: str) -> None:

@@ -23,7 +23,7 @@ from metalswarm.commands.environments.sharing import (
 from metalswarm.commands.environments.states import Environment, environment_of, read_environments
 from metalswarm.errors import SettingsError
 from metalswarm.runtime.command.pulumi_cli import ask_pulumi
-from metalswarm.runtime.command.saved_state import read_state
+from metalswarm.runtime.command.saved_state import load_state
 from metalswarm.runtime.command.selected import RUN
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.spec import Fleet
@@ -38,7 +38,7 @@ def compare_with_other_stacks(last: Fleet, new: Fleet, *, was_compared: bool = T
     """Refuse a stack that would start with the owner of another, or that shares a seed or backups with one.
 
     :param last: settings of the last update.
-    :param was_compared: False if that update was made by a release that did not refuse sharing.
+    :param was_compared: False if that update was made by a version that did not refuse sharing.
     :raises PlanRefused: also if a new stack, seed or URL cannot be compared.
     """
     if not RUN.stack:
@@ -97,7 +97,7 @@ def _read_all(stack: str) -> tuple[list[Environment], list[str]]:
 def _has_keys(own: Environment) -> bool:
     """Return True if the stack only looks new: for a forced replacement, the engine passes on no earlier settings."""
     with suppress(SettingsError):
-        return environment_of(own.name, read_state(own.owner)).has_keys
+        return environment_of(own.name, load_state(own.owner)).has_keys
     return False
 
 

@@ -9,13 +9,14 @@ from metalswarm.cluster.diff import plain
 from metalswarm.cluster.fleet_plan import FleetPlan
 from metalswarm.cluster.partial import Part, refuse_partial_destroy, refuse_partial_update
 from metalswarm.cluster.rollout_state.trials import Layer
-from metalswarm.compat.plan import read_plan
 from metalswarm.errors import PlanRefused, SettingsError
 from metalswarm.runtime.command import cli_process
-from metalswarm.runtime.command.saved_state import read_revealed_state, read_state
+from metalswarm.runtime.command.saved_state import load_revealed_state, load_state
 from metalswarm.runtime.command.selection import Selection
 from metalswarm.runtime.provider.process import process
-from metalswarm.settings.secrets.saved_secrets import OURS
+from metalswarm.stored.plan import read_plan
+from metalswarm.stored.resource import OURS, PLAN
+from metalswarm.stored.state import State
 
 Handler = Callable[[Any, Any], Any]
 
@@ -84,9 +85,8 @@ def _check_update(owner: str, subject: str) -> None:
     selection, fleet = _selection(), process.ctx(owner).fleet
     # The state does not have the resources that this update creates.
     parts = (*_parts(owner, selection, destroys=False), Part("", subject, selected=True))
-    for one in _resources(owner, read_revealed_state):
-        if one["type"] == f"{OURS}FleetPlan":
-            refuse_partial_update(selection.flag, parts, read_plan(plain(one["inputs"]), fleet), FleetPlan.of(fleet))
+    for plan in _state(owner, load_revealed_state).of_kind(PLAN):
+        refuse_partial_update(selection.flag, parts, read_plan(plain(plan.inputs), fleet), FleetPlan.of(fleet))
 
 
 def _selection() -> Selection:
@@ -96,17 +96,16 @@ def _selection() -> Selection:
 
 @cache
 def _parts(owner: str, selection: Selection, *, destroys: bool) -> tuple[Part, ...]:
-    resources = _resources(owner, read_state)
-    selected = selection.among(resources, destroys=destroys)
+    state = _state(owner, load_state)
+    selected = selection.among(state.resources, destroys=destroys)
     return tuple(
         Part(
-            one["type"].removeprefix(OURS),
-            _subject(one["type"], one["urn"].split("::", 3)[3]),
-            one["urn"] in selected,
-            str(one.get("inputs", {}).get("cluster", "")),
+            resource.kind,
+            _subject(resource.type, resource.name),
+            resource.urn in selected,
+            str(resource.inputs.get("cluster", "")),
         )
-        for one in resources
-        if one["type"].startswith(OURS)
+        for resource in state.ours
     )
 
 
@@ -114,9 +113,9 @@ def _subject(type_: str, name: str) -> str:
     return name.partition(".")[0] if type_ == f"{OURS}Hook" else name
 
 
-def _resources(owner: str, read: Callable[[str], dict[str, Any]]) -> Sequence[dict[str, Any]]:
+def _state(owner: str, load: Callable[[str], State]) -> State:
     try:
-        return (read(owner)["deployment"] or {}).get("resources") or ()
+        return load(owner)
     except SettingsError as error:
         raise PlanRefused(
             f"it is unknown what `{_selection().flag}` leaves out: the state cannot be read; nothing was touched",

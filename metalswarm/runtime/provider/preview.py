@@ -63,8 +63,8 @@ class Preview:
             change = self._changes.get((host, "BootDevice", ""))
         return change is not None and change.install is not None and change.disks is DiskLoss.REINSTALL
 
-    def note_released_settings(self, last: str) -> None:
-        """Note the settings of the last update, of which a state of release 4067d1b has only a part in the plan."""
+    def note_last_settings(self, last: str) -> None:
+        """Note the settings of the last update, if the stored plan has only a part of them."""
         with self._lock:
             old, new = self._plan
             if new.settings:  # with `--target`, the engine may leave out the plan

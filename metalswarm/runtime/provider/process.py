@@ -15,10 +15,10 @@ from typing import TYPE_CHECKING, Any
 
 from metalswarm.actions import Action
 from metalswarm.cluster.rollout_state.slots import RolloutSlots
-from metalswarm.logs.update_log import UpdateLog
 from metalswarm.machine.plan import DeleteReason
 from metalswarm.machine.spec import generation_of
 from metalswarm.runtime.command import cli_process
+from metalswarm.runtime.command.saved_state import load_state
 from metalswarm.runtime.command.selected import RUN
 from metalswarm.runtime.provider.consents import Consents
 from metalswarm.runtime.provider.presence import Presence
@@ -28,10 +28,12 @@ from metalswarm.runtime.provider.session import Session
 from metalswarm.runtime.provider.stall import Stalls
 from metalswarm.runtime.provider.unsaved import Unsaved
 from metalswarm.settings.data_folder import DataFolder
+from metalswarm.stored.data_directory import refuse_newer_data
+from metalswarm.stored.host_records import HostRecords
+from metalswarm.stored.update_logs import UpdateLog
 
 if TYPE_CHECKING:
     from metalswarm.context import Context
-    from metalswarm.machine.records import HostRecords
     from metalswarm.pki.authority import Authority
     from metalswarm.settings.access import Access
 
@@ -151,6 +153,7 @@ class ProviderProcess:
             if self._ctx is None:
                 stack, unencrypted = RUN.stack_of(owner), partial(read_unencrypted, owner)
                 fleet = load_fleet(self.document(), root=Path.cwd(), owner=owner, stack=stack, unencrypted=unencrypted)
+                refuse_newer_data(fleet.data(Path.cwd()))
                 self._written, fleet = fleet, self.consents.valid(fleet)
                 run = Run(
                     cancel=self.session.cancel_event(),
@@ -262,8 +265,6 @@ class ProviderProcess:
 
     def records(self, owner: str) -> HostRecords:
         """Return the records of the stack's hosts."""
-        from metalswarm.machine.records import HostRecords
-
         return HostRecords(self.data(owner).records)
 
     def remember(self, kind: str, name: str) -> None:
@@ -320,10 +321,7 @@ class ProviderProcess:
             return any(kind == "host" for kind, _ in self._asked)
 
     def _known_guid(self, owner: str, host: str) -> str:
-        from metalswarm.commands.status.last_update import saved_guid
-        from metalswarm.runtime.command.saved_state import read_state
-
-        return self._guids[host] if host in self._guids else saved_guid(read_state(owner), host)
+        return self._guids[host] if host in self._guids else load_state(owner).bmc_guid(host)
 
     def _saved_members(self, owner: str) -> Mapping[str, Any]:
         from metalswarm.errors import SettingsError
@@ -336,14 +334,12 @@ class ProviderProcess:
             return {}
 
     def _revoked_keys(self, owner: str) -> Mapping[str, str]:
-        from metalswarm.commands.status.last_update import saved_revocations
         from metalswarm.errors import PlanRefused, SettingsError
-        from metalswarm.runtime.command.saved_state import read_state
 
         if plan := self.preview.planned():
             return plan.revoked_keys
         try:
-            return saved_revocations(read_state(owner))
+            return load_state(owner).revoked_keys
         except SettingsError as error:
             raise PlanRefused(
                 "the revoked SSH keys are unknown, because the state cannot be read",

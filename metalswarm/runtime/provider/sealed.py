@@ -8,9 +8,9 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from metalswarm.errors import SettingsError
-from metalswarm.machine.unsaved import UnsavedChange
 from metalswarm.settings.secrets.secrecy import NAMES
 from metalswarm.settings.secrets.seeds import Seeds, all_seeds
+from metalswarm.stored.journal import UnsavedChange
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.ciphers.aead import AESGCM

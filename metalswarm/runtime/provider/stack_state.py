@@ -1,15 +1,15 @@
 """Resources of the stack, which the engine does not show to a provider."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from metalswarm.errors import SettingsError
-from metalswarm.machine.unsaved import UnsavedChange
 from metalswarm.rollout.unfinished import Built, Resource
-from metalswarm.runtime.command.saved_state import read_revealed_state, read_state
+from metalswarm.runtime.command.saved_state import load_revealed_state, load_state
 from metalswarm.runtime.provider.process import process
-from metalswarm.settings.secrets.saved_secrets import OURS
 from metalswarm.settings.spec import OnLeave
+from metalswarm.stored.journal import UnsavedChange
+from metalswarm.stored.state import State
 
 _MEMBERS = ("ConsulMember", "SwarmNode")
 
@@ -39,8 +39,8 @@ def has_swarm(owner: str, cluster: str) -> bool:
 
 def read_architecture(owner: str, host: str) -> str:
     """Return the CPU of a host's system, as `uname -m` names it. Empty if the state does not tell."""
-    ready = (one.get("outputs") or {} for kind, one in _resources(owner, read_state) or () if kind == "HostReady")
-    return next((str((one.get("report") or {}).get("arch", "")) for one in ready if one.get("host") == host), "")
+    ready = (_readable(owner, load_state) or State()).host_outputs("HostReady", host)
+    return str((ready.get("report") or {}).get("arch", ""))
 
 
 def read_built(owner: str) -> Built:
@@ -61,9 +61,9 @@ def read_resources(owner: str, journal: Iterable[UnsavedChange]) -> Built:
         for change in journal
         if change.host
     )
-    if (resources := _resources(owner, read_revealed_state)) is None:
+    if (state := _readable(owner, load_revealed_state)) is None:
         return Built(None, killed)
-    outputs = [(kind, one.get("outputs") or {}) for kind, one in resources if one["type"].startswith(OURS)]
+    outputs = [(resource.kind, resource.outputs) for resource in state.ours]
     stored = tuple(Resource(str(props["host"]), kind, props) for kind, props in outputs if "host" in props)
     deployments = {str(props["cluster"]): props for kind, props in outputs if kind == "DockerStacks"}
     stacks = {cluster: tuple(props["stacks"]) for cluster, props in deployments.items()}
@@ -71,32 +71,30 @@ def read_resources(owner: str, journal: Iterable[UnsavedChange]) -> Built:
     return Built(stored, killed, stacks, services)
 
 
-def read_stacks_state(owner: str) -> dict[str, tuple[dict[str, Any], dict[str, Any]]]:
+def read_stacks_state(owner: str) -> dict[str, tuple[Mapping[str, Any], Mapping[str, Any]]]:
     """Return inputs and outputs of `DockerStacks` by cluster id; nothing if the state cannot be read."""
-    resources = _resources(owner, read_revealed_state) or ()
-    stored = (one for kind, one in resources if kind == "DockerStacks" and one["type"].startswith(OURS))
-    return {str(one["inputs"]["cluster"]): (one["inputs"], one.get("outputs") or {}) for one in stored}
+    stored = (_readable(owner, load_revealed_state) or State()).of_kind("DockerStacks")
+    return {str(stacks.inputs["cluster"]): (stacks.inputs, stacks.outputs) for stacks in stored}
 
 
 def may_reinstall(owner: str) -> bool:
     """Return False if the state shows, even without its passphrase, that no host has `on_destroy: reinstall`."""
-    if (resources := _resources(owner, read_state)) is None:
+    if (state := _readable(owner, load_state)) is None:
         return True
-    powers = (entry.get("outputs") or {} for kind, entry in resources if kind == "Power")
+    powers = (power.outputs for power in state.of_kind("Power"))
     return any(outputs.get("on_destroy", OnLeave.KEEP) not in (OnLeave.KEEP, OnLeave.OFF) for outputs in powers)
 
 
 def _members(owner: str) -> frozenset[tuple[str, str]] | None:
     """Return type and cluster id of the resources that make hosts members. None if the state cannot be read."""
-    if (resources := _resources(owner, read_state)) is None:
+    if (state := _readable(owner, load_state)) is None:
         return None
-    return frozenset((kind, str(one["inputs"].get("cluster"))) for kind, one in resources if kind in _MEMBERS)
+    return frozenset((member.kind, str(member.inputs.get("cluster"))) for member in state.of_kind(*_MEMBERS))
 
 
-def _resources(owner: str, read: Callable[[str], dict[str, Any]]) -> list[tuple[str, dict[str, Any]]] | None:
-    """Return type and entry of each resource. None if the state cannot be read."""
+def _readable(owner: str, load: Callable[[str], State]) -> State | None:
+    """Return None if the state cannot be read."""
     try:
-        resources = (read(owner)["deployment"] or {}).get("resources") or ()
+        return load(owner)
     except SettingsError:
         return None
-    return [(one["type"].rpartition(":")[2], one) for one in resources]

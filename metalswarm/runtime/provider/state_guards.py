@@ -13,17 +13,12 @@ from typing import Any
 
 from google.protobuf.empty_pb2 import Empty
 
-from metalswarm.cluster.stored_resources import (
-    PLAN,
-    StoredResource,
-    refuse_foreign_resources,
-    refuse_second_creation,
-)
 from metalswarm.errors import PlanRefused, SettingsError
 from metalswarm.runtime.command import cli_process, saved_state
 from metalswarm.runtime.command.selected import RUN
 from metalswarm.runtime.command.selection import Selection
-from metalswarm.settings.secrets.saved_secrets import OURS
+from metalswarm.stored.resource import PLAN, StoredResource
+from metalswarm.stored.resource_guards import refuse_foreign_resources, refuse_second_creation
 
 Handler = Callable[[Any, Any], Any]
 
@@ -56,7 +51,7 @@ class StateGuards:
         return handle
 
     def _check(self, request: Any, answer: Callable[[], Any]) -> Any:
-        wanted = StoredResource(request.urn, _names(request.news))
+        wanted = StoredResource.requested(request.urn, _names(request.news))
         if not self._owner and "owner" in wanted.inputs:
             self._owner = wanted.owner
             _check_before_changes(wanted.owner, wanted.stack)
@@ -87,6 +82,8 @@ class StateGuards:
                 "run `metalswarm adopt`",
             )
         self._refuse_foreign(request)
+        # A refresh checks no resource, and must not write into a state of a newer format either.
+        _stored_if_readable(StoredResource.requested(request.urn, {}).stack)
         return answer()
 
     def _delete(self, request: Any, answer: Callable[[], Any]) -> Any:
@@ -98,7 +95,7 @@ class StateGuards:
 
     def _refuse_foreign(self, request: Any) -> None:
         """Refuse a resource of another stack in a run without a preview, or without the program."""
-        resource = StoredResource(request.urn, _names(request.properties))
+        resource = StoredResource.requested(request.urn, _names(request.properties))
         stack = f"{resource.stack.rpartition('/')[0]}/{RUN.stack_of(resource.stack)}"
         if resource.stack == stack and resource.owner in (stack, self._owner):
             return
@@ -147,20 +144,11 @@ def _stored_if_readable(owner: str) -> tuple[StoredResource, ...]:
 @cache
 def _stored(owner: str) -> tuple[StoredResource, ...]:
     """Return Metalswarm's resources as the state had them when this run first asked."""
-    return tuple(
-        StoredResource(
-            entry["urn"],
-            entry.get("inputs") or {},
-            exists=not (entry.get("delete") or entry.get("pendingReplacement")),
-            tainted=bool(entry.get("taint")),
-        )
-        for entry in (saved_state.read_state(owner)["deployment"] or {}).get("resources") or ()
-        if entry["type"].startswith(OURS)
-    )
+    return tuple(saved_state.load_state(owner).ours)
 
 
 def _is_ours(urn: str) -> bool:
-    return urn.count("::") >= 3 and urn.split("::")[2].rpartition("$")[2].startswith(OURS)
+    return urn.count("::") >= 3 and StoredResource.requested(urn, {}).is_ours
 
 
 def _names(properties: Mapping[str, Any]) -> dict[str, Any]:
@@ -169,4 +157,4 @@ def _names(properties: Mapping[str, Any]) -> dict[str, Any]:
 
 def _thing(urn: str, id_: str) -> tuple[str, str]:
     """Identify the real thing behind a resource. Its URN may have changed, but an id has only names and incarnation."""
-    return StoredResource(urn, {}).kind, id_
+    return StoredResource.requested(urn, {}).kind, id_

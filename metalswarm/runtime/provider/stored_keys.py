@@ -3,10 +3,9 @@
 from collections.abc import Callable, Collection, Mapping
 from functools import cached_property
 
-from metalswarm.commands.status.last_update import saved_host_keys
 from metalswarm.errors import SettingsError
-from metalswarm.machine.records import HostRecords
 from metalswarm.runtime.command import saved_state
+from metalswarm.stored.host_records import HostRecords
 
 
 class StoredKeys:
@@ -65,4 +64,4 @@ class StoredKeys:
             return {}, error.problems[0]
 
     def _read_state(self) -> Mapping[str, str]:
-        return saved_host_keys(saved_state.read_state(self._owner))
+        return saved_state.load_state(self._owner).host_keys

@@ -4,11 +4,9 @@ Without checkpoints, the engine writes the state at the end of a run. If the eng
 changes here. It repeats or undoes them, whatever the settings say by then.
 """
 
-import json
 import threading
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import asdict
 from pathlib import Path
 from typing import IO, Any
 
@@ -16,23 +14,24 @@ import pulumi
 
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.errors import SettingsError
-from metalswarm.local.local_files import check_data, left_behind
-from metalswarm.machine.records import HostRecords
-from metalswarm.machine.unsaved import (
-    Operation,
-    UnsavedChange,
-    await_end,
-    find_erased,
-    read_lines,
-    read_unsaved,
-)
-from metalswarm.runtime.command.saved_state import read_state
+from metalswarm.machine.unsaved import find_erased
+from metalswarm.runtime.command.saved_state import load_state
 from metalswarm.runtime.provider.sealed import seal, unseal
 from metalswarm.runtime.provider.session import Session
 from metalswarm.settings.data_folder import DataFolder
-from metalswarm.settings.secrets.saved_secrets import has_secrets
 from metalswarm.settings.secrets.seeds import Seeds
 from metalswarm.settings.spec import Fleet
+from metalswarm.stored.data_directory import check_data, left_behind
+from metalswarm.stored.host_records import HostRecords
+from metalswarm.stored.journal import (
+    Operation,
+    UnsavedChange,
+    append_change,
+    await_end,
+    keep_changes,
+    open_journal,
+    read_journal,
+)
 from metalswarm.wait import Run
 
 
@@ -57,7 +56,7 @@ class Unsaved:
         """Return the changes of killed runs by the resource's id, the oldest first."""
         with self._lock:
             if self._earlier is None:
-                found = read_unsaved(self._data(owner))
+                found = read_journal(self._data(owner))
                 self._earlier = {id_: unseal(one, self._seed()) if one.sealed else one for id_, one in found.items()}
             return self._earlier
 
@@ -94,8 +93,7 @@ class Unsaved:
             self._own[change.id] = change
             file = self._open(owner)
             stored = seal(change, self._seed()) if self._may_hold_secret(owner, change) else change
-            file.write(json.dumps(asdict(stored)) + "\n")
-            file.flush()
+            append_change(file, stored)
 
     def _may_hold_secret(self, owner: str, change: UnsavedChange) -> bool:
         if self._session.secrecy or any(one.sealed for one in self.earlier(owner).values()):
@@ -104,32 +102,21 @@ class Unsaved:
             return False
         # The resource may be older than the last update, and a destroy need not run the program.
         try:
-            return has_secrets(read_state(owner))
+            return load_state(owner).has_secrets
         except SettingsError:
             return True
 
     def _open(self, owner: str) -> IO[str]:
         if self._file is None:
             self.earlier(owner)
-            path = self._data(owner).journal
-            path.parent.mkdir(parents=True, exist_ok=True)
-            path.touch(mode=0o600)
-            self._file = path.open("a+", encoding="utf-8")
-            self._file.write("\n")  # a killed run may have left half a line
+            self._file = open_journal(self._data(owner))
             self._session.at_exit(self._end, first=True)
         return self._file
 
     def _end(self) -> None:
         """Forget the changes that the engine saves now. After a kill, all of them stay."""
-        if self._file is None or self._session.is_orphaned():
-            return
-        self._file.seek(0)
-        left = [change for change in read_lines(self._file).values() if self._is_left(change)]
-        path = Path(self._file.name)
-        if left:
-            path.write_text("".join(json.dumps(asdict(change)) + "\n" for change in left), encoding="utf-8")
-        else:
-            path.unlink(missing_ok=True)
+        if self._file is not None and not self._session.is_orphaned():
+            keep_changes(self._file, self._is_left)
 
     def _is_left(self, change: UnsavedChange) -> bool:
         """Return True if the next run must still know the change, because the state does not show it."""
@@ -159,7 +146,7 @@ def warnings(fleet: Fleet) -> list[str]:
         await_end(data, Run(progress=pulumi.log.info))
     elif left := left_behind(data, root):
         return [f"{left.problems[0]}. An update will be refused\n  next: {left.next_step}"]
-    changes = read_unsaved(data).values()
+    changes = read_journal(data).values()
     refused = find_erased(fleet, changes, HostRecords(data.records))
     hosts = sorted({change.host for change in changes if change.host} - refused.keys())
     if not hosts:

@@ -11,13 +11,13 @@ import grpc
 from google.protobuf.struct_pb2 import Struct
 from pulumi.runtime.proto import provider_pb2
 
-from metalswarm.compat.docker_requests import answer_released
 from metalswarm.errors import Cancelled, MetalError
 from metalswarm.masking import masked
 from metalswarm.runtime.command.selected import RUN, for_stack
 from metalswarm.runtime.provider.partial import guard_partial
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.provider.state_guards import StateGuards
+from metalswarm.runtime.server.docker_objects import answer_docker_objects
 from metalswarm.runtime.server.unfinished import Unfinished, known_of, trailer
 
 Functions = Mapping[str, Callable[[Mapping[str, Any]], Mapping[str, Any]]]
@@ -54,7 +54,7 @@ class RequestInterceptor(grpc.ServerInterceptor):  # type: ignore[misc]
         method = handler_call_details.method
         behaviour = self._invoke if method.endswith("/Invoke") else handler.unary_unary
         return grpc.unary_unary_rpc_method_handler(
-            self._around(answer_released(method, self._guards.around(method, guard_partial(method, behaviour)))),
+            self._around(answer_docker_objects(method, self._guards.around(method, guard_partial(method, behaviour)))),
             request_deserializer=handler.request_deserializer,
             response_serializer=handler.response_serializer,
         )

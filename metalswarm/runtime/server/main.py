@@ -15,7 +15,6 @@ from typing import Any
 
 import grpc
 
-from metalswarm.compat.classes import accept_former_names
 from metalswarm.errors import PlanRefused, SettingsError
 from metalswarm.logs.debug_log import start_debug_log
 from metalswarm.runtime.command.selected import RUN
@@ -30,6 +29,7 @@ from metalswarm.runtime.server.engine import EngineLog
 from metalswarm.runtime.server.interceptor import RequestInterceptor
 from metalswarm.settings.codec import decode
 from metalswarm.settings.secrets.secrecy import Secrecy
+from metalswarm.stored.migrations.provider_names import accept_former_names
 
 _WORKERS = 256
 

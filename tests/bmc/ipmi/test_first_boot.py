@@ -14,12 +14,12 @@ from metalswarm.errors import Cancelled, HostError, HostFault
 from metalswarm.machine.boot import arm_boot
 from metalswarm.machine.boot_device import request_boot
 from metalswarm.machine.power import reach_power, read_power
-from metalswarm.machine.records import HostRecords
 from metalswarm.settings.secrets.credentials import BmcLogin, Credentials
 from metalswarm.settings.sections.docker import DockerSpec
 from metalswarm.settings.sections.limits import Deadlines, Limits
 from metalswarm.settings.spec import FirmwareMode, Fleet, PowerState, ReadyFloors
 from metalswarm.ssh.process import Completed
+from metalswarm.stored.host_records import HostRecords
 from tests.bmc.ipmi.conftest import PASSWORD, USER, OneLogin, address_of
 from tests.unit.machine.machine import OWNER, SharedObjects, spec
 from tests.waiting import hurried, wait_for

@@ -7,9 +7,9 @@ from dataclasses import replace
 import pytest
 
 from metalswarm.bmc.change_password import ensure_password
-from metalswarm.bmc.password_journal import Phase
 from metalswarm.errors import BmcError, BmcFault, SettingsError
 from metalswarm.settings.access import BmcProtocol
+from metalswarm.stored.bmc_passwords import Phase
 from metalswarm.wait import Run
 from tests.bmc.passwords.locking import NEW, OLD, USER, LockingBmc, LockingRedfish
 
@@ -120,7 +120,8 @@ def test_a_password_that_cannot_be_set_is_refused_before_anything_is_asked(eithe
 
 
 def test_while_a_change_is_cut_short_nobody_else_logs_in(either):
-    from metalswarm.bmc.password_journal import begun, spell
+    from metalswarm.bmc.password_journal import begun
+    from metalswarm.stored.bmc_passwords import spell
 
     either.records.write(either.address, begun(spell(either.address), "old", "new", ""))
     with pytest.raises(BmcError) as caught:
@@ -136,7 +137,8 @@ def test_while_a_change_is_cut_short_nobody_else_logs_in(either):
 
 
 def test_where_neither_works_each_is_tried_once_and_never_again_unasked(either):
-    from metalswarm.bmc.password_journal import begun, spell
+    from metalswarm.bmc.password_journal import begun
+    from metalswarm.stored.bmc_passwords import spell
 
     either.bmc.set_password("nobody-knows")
     either.records.write(either.address, begun(spell(either.address), "old", "new", ""))
@@ -153,7 +155,8 @@ def test_where_neither_works_each_is_tried_once_and_never_again_unasked(either):
 
 
 def test_a_silent_bmc_counts_as_no_answer_and_is_asked_again(bench):
-    from metalswarm.bmc.password_journal import begun, spell
+    from metalswarm.bmc.password_journal import begun
+    from metalswarm.stored.bmc_passwords import spell
 
     bench.records.write(bench.address, begun(spell(bench.address), "old", "new", ""))
     bench.timeout = 1

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm.bmc.password_journal import Phase
 from metalswarm.errors import BmcError
+from metalswarm.stored.bmc_passwords import Phase
 from tests.bmc.passwords.killing import killed_at
 from tests.bmc.passwords.locking import NEW, OLD, Bench, LockingBmc, LockingRedfish
 

@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 
 from lab.redfish.behaviour import Etag
-from metalswarm.bmc.password_journal import begun, spell
+from metalswarm.bmc.password_journal import begun
 from metalswarm.errors import BmcError, BmcFault
+from metalswarm.stored.bmc_passwords import spell
 from tests.bmc.passwords.locking import NEW, OLD, Bench, LockingRedfish
 from tests.waiting import wait_for
 

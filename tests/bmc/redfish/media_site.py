@@ -19,7 +19,6 @@ from lab.redfish.responder import Responder
 from metalswarm.context import Context
 from metalswarm.machine import install, media, media_link, preflight
 from metalswarm.machine.boot import arm_boot, power_first
-from metalswarm.machine.records import HostRecords
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.netboot import boot_host
 from metalswarm.netboot.server import service
@@ -27,6 +26,7 @@ from metalswarm.netboot.server.answers import prove
 from metalswarm.netboot.task import MEDIUM_PREFIX, TEST_MEDIUM
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.ssh.process import Completed
+from metalswarm.stored.host_records import HostRecords
 from metalswarm.wait import Run
 from tests.bmc.ipmi.conftest import PASSWORD, USER
 from tests.bmc.ipmi.test_first_boot import System

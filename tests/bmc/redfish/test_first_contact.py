@@ -22,7 +22,6 @@ from metalswarm.machine.boot import arm_boot, disarm_boot, power_first
 from metalswarm.machine.install import await_install, boot_installer
 from metalswarm.machine.plan import MissingMarker
 from metalswarm.machine.power import release_power
-from metalswarm.machine.records import HostRecords
 from metalswarm.netboot import boot_host
 from metalswarm.providers.boot_device import machine_spec
 from metalswarm.runtime.provider.process import process
@@ -32,6 +31,7 @@ from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.sections.installation import BootSpec, InstallSpec, System
 from metalswarm.settings.sections.limits import Deadlines
 from metalswarm.settings.spec import OnLeave
+from metalswarm.stored.host_records import HostRecords
 from metalswarm.wait import Limit, Run
 from tests.bmc.ipmi.test_first_boot import Pools
 from tests.bmc.redfish.test_auto import auto, spoken

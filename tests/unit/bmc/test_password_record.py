@@ -2,9 +2,10 @@ import threading
 
 import pytest
 
-from metalswarm.bmc.password_journal import Records, begun, spell
+from metalswarm.bmc.password_journal import Records, begun
 from metalswarm.errors import BmcError, BmcFault, MetalError
 from metalswarm.settings.access import BmcAddress, BmcProtocol
+from metalswarm.stored.bmc_passwords import spell
 from metalswarm.wait import Run
 
 N1 = BmcAddress("n1", "10.9.0.1", 623, BmcProtocol.IPMI, "old")

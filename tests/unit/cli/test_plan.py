@@ -12,6 +12,7 @@ from metalswarm.commands.review.events import Preview
 from metalswarm.commands.review.report import Report
 from metalswarm.project.git import AS_CI, must_git
 from metalswarm.project.stack import Stack
+from metalswarm.stored.state import State
 from tests.unit.review.github import TOKEN, Github, serve
 
 
@@ -89,9 +90,9 @@ def test_an_approval_counts_only_if_it_is_known_to_be_unused(
         else {"kind": one, "result": "succeeded"}
         for one in history
     ]
-    resources = [{"type": "x:FleetPlan"}] if updated else []
+    resources = [{"type": "pulumi-python:dynamic/metalswarm:FleetPlan"}] if updated else []
     monkeypatch.setattr(Stack, "history", lambda self: entries)
-    monkeypatch.setattr(Stack, "state", lambda self: {"deployment": {"resources": resources}})
+    monkeypatch.setattr(Stack, "state", lambda self: State({"deployment": {"resources": resources}}))
     error = CliRunner().invoke(app, ["plan", "--stack", "prod", "--approved"]).exception
     said = str(error or "")
     assert said.partition("\n")[0] == (refused and f"the disks of {refused} would be erased without approval")

@@ -38,7 +38,7 @@ def start(own: Sshd, tmp_path: Path) -> Start:
     root.mkdir()
     (root / "Pulumi.yaml").write_text("name: shop\n")
     fleet = small_fleet(root, n1=settings_of(own))
-    applied = {"type": "pulumi-python:metalswarm:FleetPlan", "inputs": {"settings": pack(fleet)}}
+    applied = {"type": "pulumi-python:dynamic/metalswarm:FleetPlan", "inputs": {"settings": pack(fleet)}}
     (tmp_path / "state").write_text(json.dumps({"deployment": {"resources": [applied]}}))
     config = {"metalswarm:fleet": json.dumps(document()), "metalswarm:ssh-test": (own.folder / "login").read_text()}
     (tmp_path / "config").write_text(json.dumps({key: {"value": value} for key, value in config.items()}))

@@ -7,9 +7,9 @@ import pytest
 
 from metalswarm.cli.arguments import context_of
 from metalswarm.errors import HostError, SettingsError
-from metalswarm.machine.records import Entry, HostRecords
 from metalswarm.project.stack import Stack, open_context, open_stack
 from metalswarm.settings.data_folder import DataFolder
+from metalswarm.stored.host_records import HostRecord, HostRecords
 from metalswarm.wait import Run
 from tests.unit.small_fleet import document, write_inventory
 
@@ -122,8 +122,11 @@ def test_a_ledger_that_cannot_be_kept_is_told_before_anybody_is_asked(project: P
 
 def test_a_host_that_another_workstation_has_reinstalled_is_known_by_the_state(project: Path) -> None:
     records = HostRecords(DataFolder.of(project / "checkout", "shop/prod").records)
-    records.write("n1", Entry(1, host_key="ssh-ed25519 OLD"))
-    ready = {"type": "x:HostReady", "outputs": {"host": "n1", "host_key": "ssh-ed25519 NEW"}}
+    records.write("n1", HostRecord(1, host_key="ssh-ed25519 OLD"))
+    ready = {
+        "type": "pulumi-python:dynamic/metalswarm:HostReady",
+        "outputs": {"host": "n1", "host_key": "ssh-ed25519 NEW"},
+    }
     (project / "state").write_text(json.dumps({"deployment": {"resources": [ready]}}))
     fleet, credentials = open_stack()
     with open_context(fleet, credentials, Run(), Stack(None)) as ctx:
@@ -135,7 +138,10 @@ def test_a_host_that_another_workstation_has_reinstalled_is_known_by_the_state(p
 
 
 def save_key(project: Path, host: str) -> None:
-    ready = {"type": "x:HostReady", "outputs": {"host": host, "host_key": "ssh-ed25519 AAAA"}}
+    ready = {
+        "type": "pulumi-python:dynamic/metalswarm:HostReady",
+        "outputs": {"host": host, "host_key": "ssh-ed25519 AAAA"},
+    }
     (project / "state").write_text(json.dumps({"deployment": {"resources": [ready]}}))
 
 

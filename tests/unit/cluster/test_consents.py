@@ -7,11 +7,12 @@ import pytest
 import yaml
 
 from metalswarm.cluster.consents import after_success, with_renewal, without_used
-from metalswarm.cluster.stored_consents import stored_consents
 from metalswarm.settings.codec import pack
 from metalswarm.settings.load import load_fleet
-from metalswarm.settings.secrets.saved_secrets import OURS
 from metalswarm.settings.spec import Fleet
+from metalswarm.stored.consents import stored_consents
+from metalswarm.stored.resource import OURS
+from metalswarm.stored.state import State
 from tests.lab.advice import parts_of
 from tests.unit.small_fleet import document
 
@@ -87,7 +88,7 @@ def test_blank_in_the_defaults_waits_for_a_spare_and_covers_no_later_host(tmp_pa
 def test_the_consents_of_an_earlier_release_count_as_used(tmp_path):
     last = fleet_of(tmp_path, blank="n2", limits={"abandon": ["n2/shop_data"]})
     plan = {"type": f"{OURS}FleetPlan", "id": "shop/dev/plan", "inputs": {"settings": pack(last)}}
-    used = stored_consents({"deployment": {"resources": [plan]}})
+    used = stored_consents(State({"deployment": {"resources": [plan]}}))
     now = fleet_of(tmp_path, defaults=True, limits={"abandon": ["n2/shop_data", "n1/shop_data"]})
     valid = without_used(now, used)
     assert (valid.limits.abandon, valid.hosts["n2"].blank) == (("n1/shop_data",), False)

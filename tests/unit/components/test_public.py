@@ -17,11 +17,11 @@ from pulumi.runtime.proto import source_pb2
 from pulumi.runtime.settings import SETTINGS
 
 import metalswarm
-from metalswarm.commands.status.last_update import fleet_of_program
 from metalswarm.components.internal import collection
 from metalswarm.settings.codec import unpack
 from metalswarm.settings.reading.in_code import COMPONENT_TYPE
 from metalswarm.settings.spec import Fleet
+from metalswarm.stored.state import State
 from tests.unit.components.registration import Registered, _Monitor, event_loop, register
 from tests.unit.small_fleet import document, small_fleet
 
@@ -171,7 +171,7 @@ def test_commands_find_the_hosts_of_such_a_program_in_the_state(run) -> None:
         {"deployment": {"resources": [plan, {"type": f"metalswarm:{module}:DockerHost"}]}}
         for module in ("program", "index")
     ]
-    assert [fleet_of_program(state) for state in states] == [run.fleet, None]
+    assert [State(state).program_fleet for state in states] == [run.fleet, None]
 
 
 def test_swarm_runs_with_mocks_and_shares_the_fleet(run) -> None:

@@ -22,6 +22,7 @@ from metalswarm.runtime.provider import other_stacks
 from metalswarm.settings.secrets.seeds import rotation_number
 from metalswarm.settings.sections.swarm import Identity
 from metalswarm.settings.sections.volume_backups import VolumeBackups
+from metalswarm.stored.state import State
 from tests.unit.small_fleet import document, small_fleet, write_inventory
 
 A, B, C = (bytes([number]) * 32 for number in (1, 2, 3))
@@ -45,7 +46,7 @@ def test_a_seed_is_recognised_after_any_rotation(cluster, ca, seeds) -> None:
 
 @pytest.mark.parametrize("seed_file", sorted(RELEASED.glob("*/seed")), ids=lambda path: path.parent.name)
 def test_the_seed_of_a_released_state_is_recognised(seed_file: Path) -> None:
-    stack = environment_of("dev", json.loads(seed_file.with_name("dev.json").read_text()))
+    stack = environment_of("dev", State(json.loads(seed_file.with_name("dev.json").read_text())))
     assert stack.owner == "metalswarm/dev"
     assert stack.traces.uses(base64.b64decode(seed_file.read_text()))
     assert not stack.traces.has(A)

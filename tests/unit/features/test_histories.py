@@ -20,7 +20,8 @@ from metalswarm.rollout.note import DrainNote, read_drain, write_drain
 from metalswarm.runtime.provider import partial
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.server.unfinished import Unfinished
-from metalswarm.settings.secrets.saved_secrets import OURS
+from metalswarm.stored.resource import OURS
+from metalswarm.stored.state import State
 from tests.unit.features.machine import ZONE
 from tests.unit.features.test_contract import pool
 from tests.unit.small_fleet import OWNER
@@ -141,7 +142,7 @@ def test_a_partial_run_changes_no_engine_and_runs_no_hook_that_it_leaves_out(
     urn, done = "urn:pulumi:dev::p::{0}::n2".format, []
     state = [{"urn": urn(OURS + kind), "type": OURS + kind} for kind in ("HostReady", "DockerEngine")]
     monkeypatch.setattr(partial, "_selection", lambda: partial.Selection.of(["up", flag], {}))
-    monkeypatch.setattr(partial, "_resources", lambda *_: state)
+    monkeypatch.setattr(partial, "_state", lambda *_: State({"deployment": {"resources": state}}))
     monkeypatch.setattr(partial, "_parts", partial._parts.__wrapped__)
     monkeypatch.setattr("metalswarm.rollout.system.due_hooks", lambda *_: ["agent"])
     monkeypatch.setattr("metalswarm.rollout.system.run_drained", lambda *_: done.append("hook"))

@@ -7,11 +7,11 @@ import pytest
 
 from metalswarm.context import Context
 from metalswarm.machine import boot, lifecycle, power, reports
-from metalswarm.machine.records import HostRecords
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.sections.docker import DockerSpec
 from metalswarm.settings.sections.limits import Deadlines, Limits
 from metalswarm.settings.spec import Fleet, ReadyFloors
+from metalswarm.stored.host_records import HostRecords
 from metalswarm.wait import Run
 from tests.unit.machine.machine import OWNER, Machine, Pools
 

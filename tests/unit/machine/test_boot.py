@@ -6,8 +6,8 @@ from metalswarm.host.marker import MarkerState
 from metalswarm.machine.boot import BootResult, arm_boot, boot_again, disarm_boot, keep_boot, lasting_device
 from metalswarm.machine.plan import MissingMarker
 from metalswarm.machine.power import reach_power
-from metalswarm.machine.records import Entry, HostRecords
 from metalswarm.settings.spec import PowerState
+from metalswarm.stored.host_records import HostRecord, HostRecords
 from tests.unit.machine.machine import BMC, GUID, marker, spec
 
 PXE_ONCE = BootDevice(BootTarget.PXE, once=True)
@@ -17,7 +17,7 @@ DEFAULT = BootDevice(BootTarget.DEFAULT)
 def test_a_blank_host_is_armed_and_left_off(ctx, machine, records) -> None:
     assert arm_boot(ctx, spec(blank=True), records) == BootResult("default", 1, GUID, "")
     assert (machine.device, machine.power, machine.acts) == (PXE_ONCE, Power.OFF, [])
-    assert records.read("n1") == Entry(0, armed="g1", prepared=True)
+    assert records.read("n1") == HostRecord(0, armed="g1", prepared=True)
     assert arm_boot(ctx, spec(blank=True), records) == BootResult("default", 1, GUID, ""), "after a crash: armed again"
 
 
@@ -61,20 +61,20 @@ def test_a_silent_disk_is_erased_only_if_the_inventory_allows_it(ctx, machine, r
 
 def test_an_install_that_was_interrupted_is_prepared_again(ctx, machine, records) -> None:
     machine.power = Power.ON
-    records.write("n1", Entry(0, armed="g1"))
+    records.write("n1", HostRecord(0, armed="g1"))
     arm_boot(ctx, spec(), records)
     assert machine.device == PXE_ONCE
 
 
 def test_another_life_that_was_armed_is_no_leave_to_install_this_one(ctx, machine, records) -> None:
     machine.power = Power.ON
-    records.write("n1", Entry(0, armed="g0"))
+    records.write("n1", HostRecord(0, armed="g0"))
     with pytest.raises(HostError, match="does not answer"):
         arm_boot(ctx, spec(), records)
 
 
 def test_a_host_that_is_off_is_started_from_its_disk_where_the_ledger_knows_it(ctx, machine, records) -> None:
-    records.write("n1", Entry(1))
+    records.write("n1", HostRecord(1))
     assert arm_boot(ctx, spec(blank=True), records) == BootResult("default", 1, GUID)
     assert machine.device == DEFAULT
 
@@ -102,19 +102,19 @@ def test_an_install_that_the_host_ignored_is_tried_again(ctx, machine, records) 
 
 def test_a_life_ends_with_its_override_and_what_was_known_of_it(ctx, machine, records) -> None:
     machine.device = PXE_ONCE
-    records.write("n1", Entry(1))
+    records.write("n1", HostRecord(1))
     disarm_boot(ctx, spec(), records, installed=2, superseded=True)
-    assert (machine.device, records.read("n1")) == (DEFAULT, Entry(2))
+    assert (machine.device, records.read("n1")) == (DEFAULT, HostRecord(2))
     disarm_boot(ctx, spec(), records, installed=2, superseded=False)
     assert records.read("n1") is None
 
 
 def test_a_bmc_that_is_silent_keeps_a_life_from_ending_unless_the_host_is_lost(ctx, machine, records) -> None:
     machine.silent = True
-    records.write("n1", Entry(1))
+    records.write("n1", HostRecord(1))
     with pytest.raises(BmcError):
         disarm_boot(ctx, spec(), records, installed=1, superseded=False)
-    assert records.read("n1") == Entry(1)
+    assert records.read("n1") == HostRecord(1)
     disarm_boot(ctx, spec(lost=True), records, installed=1, superseded=False)
     assert records.read("n1") is None
 
@@ -142,7 +142,7 @@ def test_a_spare_that_is_off_is_not_touched(ctx, machine, records) -> None:
 def test_a_host_that_another_workstation_may_have_installed_is_started_before_it_is_erased(
     ctx, machine, records, monkeypatch, generation, device
 ) -> None:
-    records.write("n1", Entry(1))
+    records.write("n1", HostRecord(1))
     monkeypatch.setattr(HostRecords, "_confirmed", set())  # as in a later run
     machine.disk = marker(generation=generation)
     assert arm_boot(ctx, spec(generation=2), records).installed == 2
@@ -151,7 +151,7 @@ def test_a_host_that_another_workstation_may_have_installed_is_started_before_it
 
 @pytest.mark.parametrize("power", list(Power))
 @pytest.mark.parametrize("disk", [None, MissingMarker.ABSENT])
-@pytest.mark.parametrize("record", [Entry(1), Entry(1, wipe=True), Entry(1, armed="g1")])
+@pytest.mark.parametrize("record", [HostRecord(1), HostRecord(1, wipe=True), HostRecord(1, armed="g1")])
 def test_a_record_of_an_earlier_run_does_not_allow_erasing_an_unknown_system(
     ctx, machine, records, monkeypatch, power, disk, record
 ) -> None:
@@ -169,7 +169,7 @@ def test_a_record_of_an_earlier_run_does_not_allow_erasing_an_unknown_system(
 
 
 def test_a_probe_that_found_another_owner_does_not_count_as_silence_later(ctx, machine, records, monkeypatch) -> None:
-    records.write("n1", Entry(1))
+    records.write("n1", HostRecord(1))
     machine.disk = marker(owner="lab/dev")
     for _ in range(2):
         monkeypatch.setattr(HostRecords, "_confirmed", set())

@@ -8,8 +8,8 @@ from metalswarm.errors import HostError
 from metalswarm.machine.boot import arm_boot, disarm_boot
 from metalswarm.machine.plan import MissingMarker, ends_incarnation
 from metalswarm.machine.power import reach_power
-from metalswarm.machine.records import Entry
 from metalswarm.machine.spec import MachineSpec
+from metalswarm.stored.host_records import HostRecord
 from tests.unit.machine.machine import Machine, marker, spec
 
 
@@ -43,7 +43,7 @@ class Stack:
             return
         if self.machine.disk is MissingMarker.ABSENT:  # HostReady claims the new system
             self.machine.disk = marker(generation=generation, incarnation=wanted.incarnation)
-            self.records.write("n1", Entry(generation, machine_id=f"m{generation}"))
+            self.records.write("n1", HostRecord(generation, machine_id=f"m{generation}"))
 
 
 CASES = {

@@ -14,13 +14,13 @@ from metalswarm.errors import HostError
 from metalswarm.machine import boot
 from metalswarm.machine.boot import boot_again, power_first
 from metalswarm.machine.lifecycle import begin_incarnation
-from metalswarm.machine.records import HostRecords
 from metalswarm.netboot import boot_host
 from metalswarm.netboot.server.dhcp import DhcpRequest, Sender
 from metalswarm.settings.access import Access
 from metalswarm.settings.codec import encode
 from metalswarm.settings.sections.installation import BootSpec, InstallSpec
 from metalswarm.settings.spec import PowerState
+from metalswarm.stored.host_records import HostRecords
 from tests.unit.machine.machine import ACCESS, Machine, marker, spec
 from tests.unit.machine.test_life import READY
 from tests.unit.small_fleet import document, small_fleet

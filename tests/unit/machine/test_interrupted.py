@@ -12,8 +12,8 @@ from metalswarm.machine import power
 from metalswarm.machine.boot import arm_boot, power_first
 from metalswarm.machine.lifecycle import begin_incarnation
 from metalswarm.machine.plan import MissingMarker
-from metalswarm.machine.records import Entry, HostRecords
 from metalswarm.settings.spec import PowerState
+from metalswarm.stored.host_records import HostRecord, HostRecords
 from tests.unit.machine.machine import ACCESS, Machine, Session, marker, spec
 from tests.unit.machine.test_life import READY
 
@@ -139,7 +139,7 @@ def test_a_server_that_is_wanted_off_installs_to_the_end(
     machine.disk = MissingMarker.ABSENT
     assert power_first(ctx, wanted, records) == "off"
     assert machine.acts == ["off", "on", "installs", "soft off"]
-    assert records.read("n1") == Entry(2)
+    assert records.read("n1") == HostRecord(2)
 
 
 def test_a_server_that_is_wanted_off_and_does_not_answer_is_booted_again(
@@ -159,7 +159,7 @@ def test_a_boot_that_was_repeated_is_not_repeated_by_the_run_after(
     ctx: Context, machine: Machine, records: HostRecords, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     machine.power = Power.ON
-    records.write("n1", Entry(0, armed="g1", missed="g1"))
+    records.write("n1", HostRecord(0, armed="g1", missed="g1"))
 
     def cancel(*_: object, **__: object) -> None:
         raise CTRL_C
@@ -174,8 +174,8 @@ def test_a_boot_that_was_repeated_is_not_repeated_by_the_run_after(
 
 def test_a_record_of_an_earlier_version_says_nothing_of_a_start(tmp_path) -> None:
     records = HostRecords(tmp_path)
-    records.write("n1", Entry(1, armed="g2", prepared=True))
+    records.write("n1", HostRecord(1, armed="g2", prepared=True))
     text = (tmp_path / "n1.json").read_text().replace(', "started": false', "")
     assert "started" not in text
     (tmp_path / "n1.json").write_text(text)
-    assert records.read("n1") == replace(Entry(1), armed="g2", prepared=True)
+    assert records.read("n1") == replace(HostRecord(1), armed="g2", prepared=True)

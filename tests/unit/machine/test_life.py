@@ -7,13 +7,13 @@ from metalswarm.errors import HostError, HostFault
 from metalswarm.host.spec import ReadyResult, ReadySpec
 from metalswarm.machine import lifecycle as incarnation
 from metalswarm.machine.lifecycle import begin_incarnation, end_incarnation
-from metalswarm.machine.records import Entry
 from metalswarm.settings.spec import LastingBoot
+from metalswarm.stored.host_records import HostRecord
 from tests.unit.machine.machine import ACCESS, BMC, OWNER, spec
 
 READY = ReadySpec("n1", OWNER, (), 5, 1, 2**29, generation=1, incarnation="g1")
 REPORT = ReadyResult("ssh-ed25519 AAAA", "m1", "debian-12", "debian", "6.1", "x86_64", 2, 1024, None, None, 1, "g1")
-SEEN = Entry(1, machine_id="m1", host_key="ssh-ed25519 AAAA")
+SEEN = HostRecord(1, machine_id="m1", host_key="ssh-ed25519 AAAA")
 
 
 @pytest.fixture
@@ -104,7 +104,7 @@ def released(monkeypatch, error: HostError | None = None) -> None:
     monkeypatch.setattr(incarnation, "release_host", release_host)
 
 
-@pytest.mark.parametrize("before", [None, Entry(0, wipe=True, machine_id="m0"), replace(SEEN, armed="g1")])
+@pytest.mark.parametrize("before", [None, HostRecord(0, wipe=True, machine_id="m0"), replace(SEEN, armed="g1")])
 def test_a_life_ends_as_the_state_knows_it_whatever_this_workstation_remembers(
     ctx, records, monkeypatch, before
 ) -> None:

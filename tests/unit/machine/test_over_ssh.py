@@ -20,7 +20,6 @@ from metalswarm.machine.lifecycle import begin_incarnation
 from metalswarm.machine.plan import DeleteReason
 from metalswarm.machine.power import release_power
 from metalswarm.machine.preflight import check_destroyed, check_install, check_leavers
-from metalswarm.machine.records import Entry, HostRecords
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.netboot import boot_host
 from metalswarm.netboot.kexec import tunnel
@@ -31,6 +30,7 @@ from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import OnLeave
 from metalswarm.ssh.pool import SshPool
 from metalswarm.ssh.process import Completed
+from metalswarm.stored.host_records import HostRecord, HostRecords
 from tests.unit.machine.test_life import READY
 from tests.unit.netboot.surveys import ADDRESS, survey
 from tests.unit.small_fleet import OWNER, small_fleet
@@ -269,7 +269,7 @@ def test_a_host_that_waits_in_the_ram_system_leaves_only_if_it_is_lost(new_run, 
 
 def test_a_lost_manager_in_its_rescue_system_permits_the_restore_and_is_installed(new_run, server, records):
     """As in "All managers lost": the state is discarded, and an earlier run's record has the old system."""
-    records.write("n1", Entry(1, machine_id="1", host_key="old"))
+    records.write("n1", HostRecord(1, machine_id="1", host_key="old"))
     HostRecords._confirmed.clear()
     ctx, spec = new_run(blank=True, generation=2)
     ctx = replace(ctx, saved_host_key=lambda _: None)

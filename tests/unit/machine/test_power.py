@@ -4,8 +4,8 @@ from metalswarm.bmc.interface import BootDevice, BootTarget, Power
 from metalswarm.errors import BmcError, HostError, HostFault
 from metalswarm.machine.plan import MissingMarker
 from metalswarm.machine.power import reach_power, read_power, release_power
-from metalswarm.machine.records import Entry
 from metalswarm.settings.spec import OnLeave, PowerState
+from metalswarm.stored.host_records import HostRecord
 from tests.unit.machine.machine import BMC, marker, spec
 
 PXE_ONCE = BootDevice(BootTarget.PXE, once=True)
@@ -37,7 +37,7 @@ def test_power_goes_where_the_life_wants_it(ctx, machine, records, now, armed, w
 def test_an_install_on_the_way_to_off_is_remembered_as_nothing_else_can_tell(ctx, machine, records) -> None:
     machine.power, machine.disk, machine.device = Power.ON, marker(wipe=True), PXE_ONCE
     reach_power(ctx, spec(power=PowerState.OFF), records)
-    assert records.read("n1") == Entry(1)
+    assert records.read("n1") == HostRecord(1)
 
 
 def test_an_install_on_the_way_to_off_that_does_not_come_up_is_an_error(ctx, machine, records) -> None:

@@ -12,8 +12,8 @@ from metalswarm.machine.boot import disarm_boot, keep_boot
 from metalswarm.machine.lifecycle import end_incarnation
 from metalswarm.machine.observe import is_off
 from metalswarm.machine.power import keep_power, reach_power, release_power, settle_restore
-from metalswarm.machine.records import Entry
 from metalswarm.settings.spec import HostFacts, OnLeave, PowerRestore, PowerState
+from metalswarm.stored.host_records import HostRecord
 from tests.unit.machine.machine import ACCESS, BMC, GUID, OWNER, spec
 
 OTHER = "c3" * 8 + "d4" * 8
@@ -75,7 +75,7 @@ def test_another_machine_at_the_bmcs_address_is_not_installed(ctx, machine, reco
 
 def test_the_old_metal_is_switched_off_and_forgotten(ctx, machine, records) -> None:
     machine.power, machine.device = Power.ON, PXE_ONCE
-    records.write("n1", Entry(1, machine_id="m1", host_key="k"))
+    records.write("n1", HostRecord(1, machine_id="m1", host_key="k"))
     disarm_boot(replaced(ctx), spec(), records, installed=1, superseded=True, guid=GUID)
     assert (machine.acts, machine.power) == (["soft off"], Power.OFF)
     assert records.read("n1") is None
@@ -108,7 +108,7 @@ def test_a_life_on_metal_that_is_gone_ends_without_it(ctx, records, monkeypatch,
         raise HostError("no", fault=fault, host="n1")
 
     monkeypatch.setattr("metalswarm.machine.lifecycle.release_host", refuse)
-    records.write("n1", Entry(1, machine_id="m1", host_key="k"))
+    records.write("n1", HostRecord(1, machine_id="m1", host_key="k"))
     ready = ReadySpec("n1", OWNER, (), 5, 1, 1, generation=1, incarnation="g1")
     more = {"machine_id": "m1", "wipe": False, "bmc": None, "lost": False}
     end_incarnation(replaced(ctx), ACCESS, ready, records, **more)

@@ -4,7 +4,8 @@ from typing import Any
 
 import pytest
 
-from metalswarm.machine.unsaved import UnsavedChange, find_leftovers
+from metalswarm.machine.unsaved import find_leftovers
+from metalswarm.stored.journal import UnsavedChange
 from tests.unit.small_fleet import document, small_fleet
 
 IN_BLUE = (

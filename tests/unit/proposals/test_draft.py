@@ -6,7 +6,8 @@ import pytest
 
 from metalswarm.commands.proposals.servers import Kind, known_servers
 from metalswarm.errors import InputError
-from metalswarm.machine.records import Entry
+from metalswarm.stored.host_records import HostRecord
+from metalswarm.stored.state import State
 from tests.unit.proposals.drafts import draft_of, settings
 
 GIB = 2**30
@@ -77,10 +78,13 @@ def test_only_pools_in_service_change_their_size(tmp_path: Path, name: str) -> N
 
 def test_hardware_of_a_free_server_is_known_from_its_last_system(tmp_path: Path) -> None:
     fleet = draft_of(tmp_path).fleet
-    ready = {"type": "x:HostReady", "outputs": {"host": "n4", "report": {"hardware": {"cpus": 8, "memory": "32 GiB"}}}}
-    boot = {"type": "x:BootDevice", "outputs": {"host": "n4", "installed": 2}}
+    ready = {
+        "type": "pulumi-python:dynamic/metalswarm:HostReady",
+        "outputs": {"host": "n4", "report": {"hardware": {"cpus": 8, "memory": "32 GiB"}}},
+    }
+    boot = {"type": "pulumi-python:dynamic/metalswarm:BootDevice", "outputs": {"host": "n4", "installed": 2}}
     state = {"deployment": {"resources": [ready, boot]}}
-    found = known_servers(fleet, state, {"n6": Entry(1, hardware={"cpus": 16, "memory": ""})})
+    found = known_servers(fleet, State(state), {"n6": HostRecord(1, hardware={"cpus": 16, "memory": ""})})
     assert [(one.installed, one.cpus, one.memory) for name, one in found.items() if name in ("n4", "n6", "n7")] == [
         (2, 8, 32 * GIB),
         (1, 16, 0),

@@ -3,12 +3,12 @@ import pytest
 from metalswarm.components.internal.inputs import host_inputs
 from metalswarm.errors import PlanRefused
 from metalswarm.machine.boot import BootResult
-from metalswarm.machine.records import Entry
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.providers.boot_device import BootDeviceProvider
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.access import BmcAddress, BmcProtocol
 from metalswarm.settings.spec import FirmwareMode, OnLeave, PowerState
+from metalswarm.stored.host_records import HostRecord
 from tests.unit.providers.wire import arriving
 from tests.unit.small_fleet import OWNER, document
 
@@ -120,7 +120,7 @@ def test_lost_and_blank_are_read_from_the_inventory_of_now(act, begin, born) -> 
 
 
 def test_the_ledger_is_one_folder_a_stack(fleet, tmp_path) -> None:
-    process.records(OWNER).write("n1", Entry(1))
+    process.records(OWNER).write("n1", HostRecord(1))
     assert (tmp_path / ".metalswarm" / "ledger" / "shop.prod" / "n1.json").exists()
 
 

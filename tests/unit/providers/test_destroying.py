@@ -8,7 +8,7 @@ from metalswarm.cluster.dissolving import SwarmContents
 from metalswarm.errors import ClusterError, PlanRefused
 from metalswarm.runtime.command import saved_state
 from metalswarm.runtime.provider import destroying
-from metalswarm.settings.secrets.saved_secrets import OURS
+from metalswarm.stored.resource import OURS
 from tests.unit.small_fleet import OWNER
 
 SECRET = {"4dabf18193072939515e22adb298388d": "1b47061264138c4ac30d75fd1eb44270", "ciphertext": "v1:AA=="}

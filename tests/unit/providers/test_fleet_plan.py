@@ -8,10 +8,11 @@ from metalswarm.cluster.fleet_plan import FleetPlan, last_resource
 from metalswarm.cluster.quorum import membership
 from metalswarm.components.internal.inputs import fleet_plan_inputs
 from metalswarm.errors import PlanRefused
-from metalswarm.machine.unsaved import UnsavedChange
 from metalswarm.providers.fleet_plan import FleetPlanProvider
 from metalswarm.runtime.provider.unsaved import Unsaved
 from metalswarm.settings.codec import decode, encode
+from metalswarm.stored.formats import FORMAT
+from metalswarm.stored.journal import UnsavedChange
 from tests.unit.providers.wire import arriving
 from tests.unit.small_fleet import document
 
@@ -353,3 +354,14 @@ def test_another_release_alone_changes_nothing_but_the_stored_release(begin) -> 
     later = checked({**inputs, "release": "0.1.0"}, wanted(fleet))
     assert later["release"] == inputs["release"]
     assert not PROVIDER.diff(made.id, arriving(made.outs), later).changes
+
+
+def test_only_the_first_update_in_a_numbered_format_has_to_compare_with_all_other_stacks(fleet, act) -> None:
+    compare = act("metalswarm.providers.fleet_plan.compare_with_other_stacks")
+    inputs = checked({}, wanted(fleet))
+    assert inputs["format"] == FORMAT
+    unnumbered = {name: value for name, value in inputs.items() if name != "format"}
+    for last, was_compared in ((unnumbered, False), (inputs, True)):
+        checked(last, wanted(fleet))
+        assert compare.call_args.kwargs == {"was_compared": was_compared}
+    assert not PROVIDER.diff("x", arriving(PROVIDER.create(unnumbered).outs), inputs).changes

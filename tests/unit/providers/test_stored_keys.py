@@ -6,11 +6,11 @@ import pytest
 
 from metalswarm.errors import ClusterError, HostError, SettingsError
 from metalswarm.host.firewall import was_ready
-from metalswarm.machine.records import Entry
 from metalswarm.providers.docker_stacks import DockerStacksProvider
 from metalswarm.runtime.command import saved_state
 from metalswarm.runtime.provider.process import process
 from metalswarm.ssh.pool import SshPool
+from metalswarm.stored.host_records import HostRecord
 from tests.unit.small_fleet import OWNER
 
 OLD, NEW = "ssh-ed25519 OLD", "ssh-ed25519 NEW"
@@ -52,14 +52,14 @@ def test_a_key_of_this_run_replaces_the_stored_one(state):
 
 def test_the_system_that_a_killed_update_has_installed_is_accepted(state):
     state["n1"] = OLD
-    process.records(OWNER).write("n1", Entry(2, host_key=NEW, former=(OLD,)))
+    process.records(OWNER).write("n1", HostRecord(2, host_key=NEW, former=(OLD,)))
     assert required_key("n1") == NEW
 
 
 def test_an_unreadable_record_refuses_only_a_host_without_a_key_in_the_state(state):
     state["n2"] = OLD
     for host in ("n1", "n2"):
-        process.records(OWNER).write(host, Entry(1, host_key=OLD))
+        process.records(OWNER).write(host, HostRecord(1, host_key=OLD))
     for record in process.data(OWNER).records.glob("n*"):
         record.write_text("{")
     with pytest.raises(HostError, match="record cannot be read"):
@@ -68,7 +68,7 @@ def test_an_unreadable_record_refuses_only_a_host_without_a_key_in_the_state(sta
 
 
 def test_a_record_from_a_destroyed_stack_does_not_shut_out_a_new_host(state):
-    process.records(OWNER).write("n1", Entry(1, host_key=OLD))
+    process.records(OWNER).write("n1", HostRecord(1, host_key=OLD))
     assert required_key("n1") == OLD
     process.remember("host", "n1")
     assert required_key("n1") is None
@@ -76,7 +76,7 @@ def test_a_record_from_a_destroyed_stack_does_not_shut_out_a_new_host(state):
 
 def test_without_the_state_the_records_count_with_one_warning(fleet, told, monkeypatch):
     monkeypatch.setattr(saved_state, "_export", lambda owner: "access denied")
-    process.records(OWNER).write("n1", Entry(1, host_key=OLD))
+    process.records(OWNER).write("n1", HostRecord(1, host_key=OLD))
     assert (required_key("n1"), required_key("n2")) == (OLD, None)
     (warning,) = told.warnings
     assert "access denied" in warning

@@ -11,9 +11,7 @@ from metalswarm.docker.spec import EngineResult, EngineSpec
 from metalswarm.errors import ClusterError, HostError, HostFault, PlanRefused, SettingsError
 from metalswarm.features.plan import revision_outputs
 from metalswarm.machine.boot import BootResult
-from metalswarm.machine.records import Entry
 from metalswarm.machine.spec import MachineSpec
-from metalswarm.machine.unsaved import read_unsaved
 from metalswarm.providers.applied_settings import AppliedSettingsProvider
 from metalswarm.providers.boot_device import BootDeviceProvider
 from metalswarm.providers.docker_engine import DockerEngineProvider
@@ -26,6 +24,8 @@ from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.provider.unsaved import warnings
 from metalswarm.runtime.server.unfinished import Unfinished
 from metalswarm.settings.spec import Fleet
+from metalswarm.stored.host_records import HostRecord
+from metalswarm.stored.journal import read_journal
 from metalswarm.swarm.spec import NodeSpec
 from tests.unit.previewing import preview_of, registered
 from tests.unit.providers.wire import arriving
@@ -180,7 +180,7 @@ def test_half_a_line_of_a_killed_run_hides_no_later_change(killed_join, begin, e
     with pytest.raises(HostError):
         HookProvider().delete("n1/g1/ready/hook/agent", props)
     end(killed=True)
-    found = read_unsaved(process.data(fleet.owner)).values()
+    found = read_journal(process.data(fleet.owner)).values()
     assert [change.kind for change in found] == ["DockerEngine", "SwarmNode", "Hook"]
 
 
@@ -247,7 +247,7 @@ def test_a_preview_names_the_engines_that_restart_because_a_killed_change_is_tak
 def test_a_file_in_place_of_the_folder_of_the_journal_is_named_with_its_cure(begin, tmp_path) -> None:
     fleet, file = begin(), tmp_path / ".metalswarm"
     file.write_text("")
-    assert read_unsaved(fleet.data(tmp_path)) == {}, "`status` gets as far as its own check of the folder"
+    assert read_journal(fleet.data(tmp_path)) == {}, "`status` gets as far as its own check of the folder"
     with pytest.raises(SettingsError, match="is not a directory") as raised:
         warnings(fleet)
     assert raised.value.next_step == f"`mv {file} {file}.old`"
@@ -263,7 +263,7 @@ def test_a_reinstallation_that_has_erased_the_host_cannot_be_taken_back(update, 
     fleet = update(reinstalled(2))
     act("metalswarm.machine.boot.arm_boot", done)
     provider.create(arriving(host_inputs(MachineSpec, fleet, "n1")))
-    process.records(fleet.owner).write("n1", Entry(1, armed="g2", started=started))
+    process.records(fleet.owner).write("n1", HostRecord(1, armed="g2", started=started))
     end(killed=True)
 
     fleet = update(reinstalled(1))

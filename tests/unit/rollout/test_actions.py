@@ -10,7 +10,6 @@ from metalswarm.actions import Action, Verb
 from metalswarm.cluster.fleet_plan import FleetPlan
 from metalswarm.commands.review.report import Report
 from metalswarm.compose.previews.changes import StacksUpdate
-from metalswarm.logs.update_log import UpdateLog, read_log, read_logs
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.providers.docker_stacks import DockerStacksProvider
 from metalswarm.rollout.unfinished import Built, Resource
@@ -18,6 +17,8 @@ from metalswarm.runtime.provider import stack_state
 from metalswarm.runtime.provider.preview import Preview
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.spec import Fleet
+from metalswarm.stored.state import State
+from metalswarm.stored.update_logs import UpdateLog, read_log, read_logs
 from tests.lab.actions import differences
 from tests.lab.scenario import patched
 from tests.unit.previewing import preview_of, registered
@@ -164,8 +165,10 @@ def test_a_new_login_of_a_registry_names_the_jobs_that_run_again(fleet, logins, 
 
 def test_the_last_stack_that_a_failed_update_has_not_removed_is_named_again(fleet, monkeypatch) -> None:
     outputs = {"cluster": "blue", "stacks": {"shop": "1"}}
-    state = [("DockerStacks", {"type": "pulumi-python:dynamic/metalswarm:DockerStacks", "outputs": outputs})]
-    monkeypatch.setattr(stack_state, "_resources", lambda owner, read: state)
+    stacks = {"type": "pulumi-python:dynamic/metalswarm:DockerStacks", "outputs": outputs}
+    monkeypatch.setattr(
+        stack_state, "load_revealed_state", lambda owner: State({"deployment": {"resources": [stacks]}})
+    )
     now = fleet()
     found = report(now, now, replace(stack_state.read_built(now.owner), stored=built(now).stored))
     assert found.lines == ("blue: stack shop is removed with its services; the hosts keep the volumes",)

@@ -6,11 +6,11 @@ import pytest
 
 from metalswarm.host.marker import Marker, MarkerState
 from metalswarm.machine.plan import BootState, DeleteReason, DiskLoss, Install, decide_boot, disk_loss, wipes
-from metalswarm.machine.records import Entry
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.rollout.disks import known_loss
 from metalswarm.settings.access import Access
 from metalswarm.settings.spec import OnLeave
+from metalswarm.stored.host_records import HostRecord
 
 OLD = MachineSpec("n1", "shop/prod", Access("n1", "10.0.0.1"), None, generation=2, assignment="blue")
 
@@ -25,4 +25,4 @@ def test_a_host_of_this_stack_is_erased_only_as_previewed(on_leave: OnLeave, ass
     decision = decide_boot(BootState(new.host, power_on=True, marker=marker, owner=new.owner, generation=generation))
     loss = DiskLoss.REINSTALL if isinstance(decision, Install) else DiskLoss.NONE
     assert disk_loss(old, new, installed=old.generation) is loss
-    assert known_loss(Entry(old.generation, wipe=wipe), new)[0] is loss
+    assert known_loss(HostRecord(old.generation, wipe=wipe), new)[0] is loss

@@ -11,13 +11,10 @@ from hypothesis import strategies as st
 
 from metalswarm.cluster.fleet_plan import FleetPlan
 from metalswarm.compose.previews.changes import StacksUpdate
-from metalswarm.machine.records import Entry, HostRecords
-from metalswarm.rollout.change import Change, Operation
 from metalswarm.rollout.summary import summarise_fleet
-from metalswarm.rollout.unfinished import Built, Resource
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.data_folder import DataFolder
-from metalswarm.volumes.records.known import Known
+from metalswarm.stored.host_records import HostRecord, HostRecords
 from tests.lab.scenario import patched
 from tests.unit.previewing import preview_of
 from tests.unit.small_fleet import OWNER, document, small_fleet
@@ -45,7 +42,7 @@ def test_an_edit_and_its_summary(tmp_path, monkeypatch, name) -> None:
     monkeypatch.chdir(tmp_path)
     row = TABLE[name]
     for host, generation in row.get("records", {}).items():
-        HostRecords(DataFolder.of(tmp_path, OWNER).records).write(host, Entry(generation))
+        HostRecords(DataFolder.of(tmp_path, OWNER).records).write(host, HostRecord(generation))
     before = patched(three_managers(), row.get("before", {}))
     blank = {host: {"blank": True} for host in row.get("blank", ())}
     other = {host: {"serial": "S2"} for host in row.get("replaced", ())}
@@ -182,15 +179,3 @@ def test_a_new_host_gets_its_engine_installed(tmp_path, monkeypatch) -> None:
     assert [line for line in lines if "Docker Engine" in line] == [
         "n1, n2, n3, n4: Docker Engine is installed, or restarts if it runs already"
     ]
-
-
-@pytest.mark.parametrize(
-    ("outputs", "homes", "is_named"),
-    [({}, {"shop_data": ("n2",)}, True), ({}, {}, False), ({"revisions": {}}, {"shop_data": ("n2",)}, False)],
-)
-def test_the_first_preview_after_release_0_4_names_the_copy_of_its_records(tmp_path, outputs, homes, is_named) -> None:
-    plan = FleetPlan.of(small_fleet(tmp_path))
-    changes = [Change("n1", "HostReady", Operation.UPDATE, keys=("revisions",))]
-    stored = Built((Resource("n1", "HostReady", outputs),))
-    lines = summarise_fleet(plan, plan, changes, {}, volumes={"blue": Known(homes=homes)}, built=stored)
-    assert any("from the data directory into the cluster" in line for line in lines) == is_named

@@ -10,7 +10,7 @@ from metalswarm.cluster.rollout_state.registrations import Registrations, Regist
 from metalswarm.cluster.rollout_state.slots import FailedHosts, RolloutSlots, WaveStopped
 from metalswarm.errors import ClusterError
 from metalswarm.runtime.program import registration
-from metalswarm.settings.secrets.saved_secrets import OURS
+from metalswarm.stored.resource import OURS
 
 
 def test_what_depends_on_a_failed_resource_never_reaches_the_engine(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -3,6 +3,7 @@
 import pytest
 
 from metalswarm.runtime.command.selection import Selection
+from metalswarm.stored.state import State
 
 STATE = [
     {"urn": "u::a"},
@@ -10,6 +11,7 @@ STATE = [
     {"urn": "u::c", "dependencies": ["u::b"]},
     {"urn": "u::d"},
 ]
+RESOURCES = State({"deployment": {"resources": [{"type": "t", **entry} for entry in STATE]}}).resources
 
 
 @pytest.mark.parametrize(
@@ -28,7 +30,7 @@ STATE = [
     ],
 )
 def test_flags_select_as_in_pulumi(typed: str, selected: str) -> None:
-    found = Selection.of(typed.split(), {}).among(STATE, destroys=typed.startswith("destroy"))
+    found = Selection.of(typed.split(), {}).among(RESOURCES, destroys=typed.startswith("destroy"))
     assert found == {f"u::{name}" for name in selected}
 
 

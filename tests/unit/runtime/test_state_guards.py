@@ -9,7 +9,7 @@ from metalswarm.errors import PlanRefused, SettingsError
 from metalswarm.runtime.command import cli_process, saved_state
 from metalswarm.runtime.command.selected import RUN
 from metalswarm.runtime.provider import state_guards
-from metalswarm.settings.secrets.saved_secrets import OURS
+from metalswarm.stored.resource import OURS
 
 
 def resource(kind, name, *, stack="prod", owner="shop/prod", inputs=None, **flags):

@@ -10,12 +10,12 @@ from metalswarm.context import Context
 from metalswarm.errors import HostFault
 from metalswarm.machine.observe import observe_marker
 from metalswarm.machine.plan import MissingMarker
-from metalswarm.machine.records import HostRecords
 from metalswarm.project.setup.host_keys import record_host_keys
 from metalswarm.project.setup.ssh import choose_key
 from metalswarm.settings.load import load_fleet
 from metalswarm.ssh.known_hosts import Contradiction
 from metalswarm.ssh.pool import SshPool
+from metalswarm.stored.host_records import HostRecords
 from metalswarm.wait import Run
 from tests.unit.small_fleet import small_fleet
 from tests.unit.ssh.loopback_sshd import Sshd, make_key

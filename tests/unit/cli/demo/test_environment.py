@@ -56,16 +56,16 @@ def test_the_page_at_the_end_is_the_one_of_the_settings(demo: Demo, tmp_path: Pa
 def written(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Demo:
     """A demo after a run, with all that the product writes of its stack, where the product writes it."""
     from metalswarm.commands.cluster_backup.backup import backup_folder
-    from metalswarm.machine.records import Entry
     from metalswarm.runtime.provider import stall
     from metalswarm.runtime.provider.process import process
     from metalswarm.settings.load import load_stack_file
+    from metalswarm.stored.host_records import HostRecord
 
     monkeypatch.chdir(tmp_path)
     demo = Demo(tmp_path / ".metalswarm" / "demo")
     demo.prepare(docker=tmp_path / "docker", ssh_key=tmp_path / "key", bmc_login=tmp_path / "login")
     owner = f"metalswarm/{demo.stack}"
-    process.records(owner).write("n1", Entry(1))
+    process.records(owner).write("n1", HostRecord(1))
     backups = backup_folder(load_stack_file(CHECKOUT / "Pulumi.dev.yaml", root=CHECKOUT, owner=owner), "blue", tmp_path)
     backups.mkdir(parents=True)
     user = tmp_path / ".metalswarm" / "consul" / "metalswarm.dev.blue" / "token"

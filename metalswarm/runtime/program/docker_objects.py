@@ -1,7 +1,6 @@
-"""Docker objects that release 4067d1b registered as resources of `pulumi_docker`.
+"""Metalswarm's plugin as the provider of the `pulumi_docker` resources in a state of format 1.
 
-The Docker stacks use these objects, so they must stay. As the program no longer registers them, the engine tells their
-plugin to delete them. They get our own plugin for that, which only reports success (`docker_requests.py`).
+:mod:`metalswarm.stored.migrations.registered_services` gives the reason.
 """
 
 from typing import TYPE_CHECKING, Any
@@ -9,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import pulumi
 
 from metalswarm.cluster.diff import plain
-from metalswarm.compat.plan import registered_services
+from metalswarm.stored.migrations.registered_services import PARENT_TYPE, registered_services
 
 if TYPE_CHECKING:
     from metalswarm.providers.fleet_plan import FleetPlan
@@ -19,16 +18,16 @@ if TYPE_CHECKING:
 _VERSION = "0.1.0"
 
 
-def keep_released_objects(plan: FleetPlan) -> None:
+def keep_docker_objects(plan: FleetPlan) -> None:
     """Register the provider of these resources with our own plugin.
 
     Its URN contains the type of its parent, not the name. So it needs no cluster, which may be gone from the settings.
     """
 
-    def register(found: dict[str, Any]) -> None:
-        clusters = registered_services(plain(found))
+    def register(outputs: dict[str, Any]) -> None:
+        clusters = registered_services(plain(outputs))
         if clusters:
-            parent = pulumi.ComponentResource("metalswarm:index:Workloads", "4067d1b")
+            parent = pulumi.ComponentResource(PARENT_TYPE, "4067d1b")
             for cluster in clusters:
                 # The engine's own way to load a provider's plugin under another name.
                 inputs = {"__internal": {"name": "pulumi-python"}}

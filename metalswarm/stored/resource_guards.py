@@ -4,14 +4,11 @@ Each refusal names a way out that changes no host.
 """
 
 import shlex
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
-from typing import Any
+from collections.abc import Iterable, Sequence
 
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.errors import PlanRefused
-
-PLAN = "FleetPlan"
+from metalswarm.stored.resource import PLAN, StoredResource
 
 _REINSTALL = "To reinstall {host}, which erases its disks, increase `hosts.{host}.generation` in the stack file"
 _INSTEAD = {
@@ -25,49 +22,6 @@ _INSTEAD = {
     "ClusterIdentity": "To get new keys, increase the numbers in the cluster's `identity`",
 }
 """The usual aim of a forced replacement, other than a repair, by the type of the resource."""
-
-
-@dataclass(frozen=True)
-class StoredResource:
-    """One of Metalswarm's resources, in the state or in the program.
-
-    :ivar inputs: only the names among them are read, which are never secret.
-    :ivar exists: False if an update has deleted it or its deletion is pending.
-    :ivar tainted: `pulumi state taint` has marked it.
-    """
-
-    urn: str
-    inputs: Mapping[str, Any]
-    exists: bool = True
-    tainted: bool = False
-
-    @property
-    def stack(self) -> str:
-        """`project/stack` in the URN."""
-        stack, project = self.urn.removeprefix("urn:pulumi:").split("::")[:2]
-        return f"{project}/{stack}"
-
-    @property
-    def kind(self) -> str:
-        return self.urn.split("::")[2].rpartition(":")[2]
-
-    @property
-    def name(self) -> str:
-        return self.urn.split("::", 3)[3]
-
-    @property
-    def owner(self) -> str:
-        """`project/stack` that has created it."""
-        return str(self.inputs.get("owner") or self.stack)
-
-    @property
-    def subject(self) -> tuple[Any, ...]:
-        """The real thing that it stands for; empty if its inputs do not name one."""
-        if "host" in self.inputs:
-            return self.kind, self.inputs["host"], self.inputs.get("hook")
-        if "cluster" in self.inputs:
-            return self.kind, self.inputs["cluster"]
-        return (PLAN,) if self.kind == PLAN else ()
 
 
 def refuse_foreign_resources(stored: Sequence[StoredResource], *, owner: str, stack: str) -> None:

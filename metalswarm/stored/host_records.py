@@ -13,7 +13,7 @@ from metalswarm.local.local_files import needed, reason
 
 
 @dataclass(frozen=True)
-class Entry:
+class HostRecord:
     """Last incarnation of this stack on one host.
 
     :ivar installed: last known generation.
@@ -46,7 +46,7 @@ class Entry:
     withdrawn: bool = False
     medium: bool = False
 
-    def after(self, before: Entry | None) -> Entry:
+    def after(self, before: HostRecord | None) -> HostRecord:
         """Return this record with what stays known of the systems before."""
         if before is None:
             return self
@@ -132,7 +132,7 @@ class HostRecords:
                 found += [host] if entry and entry.armed and (not key or entry.follows(key)) else []
         return tuple(found)
 
-    def read(self, host: str) -> Entry | None:
+    def read(self, host: str) -> HostRecord | None:
         path = self._path(host)
         try:
             text = path.read_text(encoding="utf-8")
@@ -142,7 +142,7 @@ class HostRecords:
             raise _file_error("read", host, error, path) from None
         try:
             data = json.loads(text)
-            return Entry(
+            return HostRecord(
                 installed=int(data["installed"]),
                 wipe=bool(data["wipe"]),
                 probing=bool(data["probing"]),
@@ -166,7 +166,7 @@ class HostRecords:
                 next_step=f"delete {path}. The next run then looks at the host itself before an installation",
             ) from None
 
-    def write(self, host: str, entry: Entry) -> None:
+    def write(self, host: str, entry: HostRecord) -> None:
         """Write the record of a host.
 
         :raises HostError: the file cannot be written. The caller must not continue.
@@ -219,14 +219,14 @@ class HostRecords:
 
         Another workstation may have installed it. An unfinished install is not recorded.
         """
-        before = self.read(host) or Entry(0)
+        before = self.read(host) or HostRecord(0)
         self._confirmed.add(self._path(host))
         if not before.armed and before.installed < generation:
             self._change(host, installed=generation)
 
     def _change(self, host: str, **what: Any) -> None:
-        after = replace(self.read(host) or Entry(0), **what)
-        if after == Entry(0):
+        after = replace(self.read(host) or HostRecord(0), **what)
+        if after == HostRecord(0):
             self.forget(host)
         else:
             self.write(host, after)

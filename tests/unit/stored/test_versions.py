@@ -2,10 +2,10 @@
 
 import pytest
 
-from metalswarm.compat import releases
 from metalswarm.errors import PlanRefused
 from metalswarm.project.stack import Stack, open_context
 from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.stored import versions
 from metalswarm.wait import Run
 from tests.unit.small_fleet import document, small_fleet
 
@@ -22,15 +22,15 @@ from tests.unit.small_fleet import document, small_fleet
     ],
 )
 def test_only_a_newer_release_causes_a_refusal(monkeypatch, written, is_refused):
-    monkeypatch.setattr(releases, "this_release", lambda: "0.6.0.post3000+g2222222bb.d20270102")
-    assert bool(releases.downgrade_refusal({"release": written}, "")) == is_refused
+    monkeypatch.setattr(versions, "this_version", lambda: "0.6.0.post3000+g2222222bb.d20270102")
+    assert bool(versions.downgrade_refusal({"release": written}, "")) == is_refused
 
 
 @pytest.mark.parametrize("running", ["0.6.0", "0.6.0.post1+g2222222bb"])
 def test_a_copy_without_its_history_is_compared_only_by_its_release(monkeypatch, running):
-    monkeypatch.setattr(releases, "this_release", lambda: running)
-    assert not releases.downgrade_refusal({"release": "0.6.0.post2376+g1111111aa"}, "")
-    assert releases.downgrade_refusal({"release": "0.7.0.post2500+g1111111aa"}, "")
+    monkeypatch.setattr(versions, "this_version", lambda: running)
+    assert not versions.downgrade_refusal({"release": "0.6.0.post2376+g1111111aa"}, "")
+    assert versions.downgrade_refusal({"release": "0.7.0.post2500+g1111111aa"}, "")
 
 
 @pytest.mark.parametrize(
@@ -46,15 +46,15 @@ def test_a_copy_without_its_history_is_compared_only_by_its_release(monkeypatch,
     ],
 )
 def test_a_consent_covers_one_downgrade(monkeypatch, written, running, said):
-    monkeypatch.setattr(releases, "this_release", lambda: running)
-    refusal = releases.downgrade_refusal({"release": written}, "0.8.0 to 0.7.0")
+    monkeypatch.setattr(versions, "this_version", lambda: running)
+    refusal = versions.downgrade_refusal({"release": written}, "0.8.0 to 0.7.0")
     assert refusal.endswith(said) if said else not refusal
 
 
 def test_a_command_that_writes_needs_the_consent_and_the_others_only_warn(monkeypatch, tmp_path, capsys):
     plan = {"type": "pulumi-python:dynamic/metalswarm:FleetPlan", "inputs": {"release": "98.0.0"}}
     monkeypatch.setattr(Stack, "_ask", lambda *_: {"deployment": {"resources": [plan]}})
-    consent = f"98.0.0 to {releases.this_release()}"
+    consent = f"98.0.0 to {versions.this_version()}"
 
     def run_command(limits, *, writes):
         fleet = small_fleet(tmp_path, document() | {"limits": limits})

@@ -1,10 +1,10 @@
-"""Names that our modules had in release 4067d1b. States and journals refer to classes by the name of that time."""
+"""Classes of providers, which format 1 stores under `providers` instead of `metalswarm.providers`."""
 
 from importlib import import_module
 from importlib.util import find_spec
 from pathlib import Path
 
-import dill
+lazy import dill  # commands open no provider
 
 
 def present_name(module: str, name: str) -> str:

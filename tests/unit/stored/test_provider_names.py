@@ -9,7 +9,7 @@ from pathlib import Path
 import dill
 import pytest
 
-from metalswarm.compat.classes import accept_former_names, present_name
+from metalswarm.stored.migrations.provider_names import accept_former_names, present_name
 
 STATE = Path(__file__).parents[2] / "released" / "4067d1b" / "dev.json"
 
@@ -44,7 +44,7 @@ def test_a_provider_of_the_user_may_be_in_a_module_with_one_of_our_names(tmp_pat
     (tmp_path / "providers" / "power.py").write_text("class Pdu: pass\n")
     program = """
 import dill
-from metalswarm.compat.classes import accept_former_names
+from metalswarm.stored.migrations.provider_names import accept_former_names
 
 accept_former_names()
 for stored in (b"power\\nPdu", b"power\\nPowerProvider", b"hook\\nHookProvider"):

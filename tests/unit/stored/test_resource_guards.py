@@ -1,14 +1,17 @@
 """Refusals of a state that Pulumi's own commands have changed. tests/engine runs the commands themselves."""
 
+from dataclasses import replace
+
 import pytest
 
-from metalswarm.cluster.stored_resources import StoredResource, refuse_foreign_resources, refuse_second_creation
 from metalswarm.errors import PlanRefused
+from metalswarm.stored.resource import StoredResource
+from metalswarm.stored.resource_guards import refuse_foreign_resources, refuse_second_creation
 
 
 def stored(kind: str, name: str, stack: str = "prod", *, owner: str = "shop/prod", flags=None, **inputs):
     urn = f"urn:pulumi:{stack}::shop::metalswarm:index:Host$pulumi-python:dynamic/metalswarm:{kind}::{name}"
-    return StoredResource(urn, {"owner": owner, **inputs}, **(flags or {}))
+    return replace(StoredResource.requested(urn, {"owner": owner, **inputs}), **(flags or {}))
 
 
 def advice(refuse, *arguments, **named) -> str:
@@ -37,7 +40,7 @@ def test_a_rename_that_an_earlier_release_has_half_applied_is_cured_by_the_setti
 
 def test_a_resource_that_a_failed_replacement_has_deleted_is_created_again() -> None:
     wanted = stored("SwarmNode", "n1", host="n1")
-    refuse_second_creation(wanted, [stored("SwarmNode", "n1", host="n1", flags={"exists": False})])
+    refuse_second_creation(wanted, [stored("SwarmNode", "n1", host="n1", flags={"awaits_replacement": True})])
     assert "purpose: ready" in advice(refuse_second_creation, wanted, [wanted])
 
 

@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from metalswarm.cluster.fleet_plan import FleetPlan, dissolved, held_leavers, is_same_plan, judge_clusters
-from metalswarm.compat.plan import read_plan
 from metalswarm.settings.codec import encode, unpack
 from metalswarm.settings.spec import Fleet
+from metalswarm.stored.plan import read_plan
 from tests.unit.docs.markdown import CHECKOUT
 from tests.unit.small_fleet import document, small_fleet
 
@@ -30,7 +30,7 @@ def test_the_plan_of_a_release_is_that_of_its_settings() -> None:
 def test_its_services_are_known_as_resources() -> None:
     stored, fleet = released("services")
     plan = read_plan(stored, fleet)
-    assert (plan.registered, plan.released) == ({"blue": ("web",)}, ("blue",))
+    assert (plan.registered, plan.unconverted) == ({"blue": ("web",)}, ("blue",))
     assert not is_same_plan(plan, FleetPlan.of(fleet)), "the update turns them into a Docker stack"
 
 

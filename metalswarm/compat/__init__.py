@@ -1,1 +1,0 @@
-"""Reading of what earlier releases have stored."""
