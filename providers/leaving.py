@@ -72,9 +72,9 @@ def leave_swarm(
     :param spec: spec of the SwarmNode; None when another resource of the host is deleted.
     """
     from metalswarm.features.service import leave_service, returning_on_failure
+    from metalswarm.model.node import Role
     from metalswarm.settings.sections.swarm import SwarmSpec
     from metalswarm.swarm.membership.leave import ensure_removed
-    from metalswarm.swarm.plan import Role
     from metalswarm.swarm.record import ReachedRecord
     from metalswarm.swarm.spec import NodeSpec
     from metalswarm.volumes.records.known import forget_homes

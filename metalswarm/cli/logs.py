@@ -8,9 +8,9 @@ import typer
 from metalswarm.cli import containers
 from metalswarm.cli.ssh import run_attached
 from metalswarm.commands.containers.logs import LogLine, follow_command, read_logs
-from metalswarm.deployment.objects import Entry, id_of, name_of
 from metalswarm.errors import ClusterError
 from metalswarm.host.connection import connect
+from metalswarm.model.service import Service
 from metalswarm.swarm.managers import open_manager
 from metalswarm.swarm.supervision.scheduled import saved_output
 
@@ -59,17 +59,17 @@ def logs(
     raise typer.Exit(1 if missing else 0)
 
 
-def _last_runs(swarm: containers.OpenSwarm, services: Sequence[Entry], tail: str) -> Iterator[LogLine]:
+def _last_runs(swarm: containers.OpenSwarm, services: Sequence[Service], tail: str) -> Iterator[LogLine]:
     """Yield the saved output of scheduled jobs, whose containers are gone. It has no times."""
     with open_manager(swarm.ctx, swarm.cluster) as (manager, _):
         for service in services:
             lines = saved_output(manager, service).splitlines()
             first = 0 if tail == "all" else max(0, len(lines) - int(tail))
-            yield from (LogLine("", f"{name_of(service)} (last run)", line.encode()) for line in lines[first:])
+            yield from (LogLine("", f"{service.name} (last run)", line.encode()) for line in lines[first:])
 
 
 def _read(
-    swarm: containers.OpenSwarm, services: Sequence[Entry], index: int | None, options: Sequence[str]
+    swarm: containers.OpenSwarm, services: Sequence[Service], index: int | None, options: Sequence[str]
 ) -> tuple[list[LogLine], dict[str, str]]:
     chosen = [container for container in swarm.listing.containers(*services) if index in (None, container.index)]
     if index and not chosen:
@@ -77,6 +77,6 @@ def _read(
     return read_logs(swarm.ctx, chosen, swarm.listing.down, options)
 
 
-def _follow(swarm: containers.OpenSwarm, services: Sequence[Entry], index: int | None, options: Sequence[str]) -> int:
-    subjects = [swarm.listing.running(service, index).task.id if index else id_of(service) for service in services]
+def _follow(swarm: containers.OpenSwarm, services: Sequence[Service], index: int | None, options: Sequence[str]) -> int:
+    subjects = [swarm.listing.running(service, index).task.id if index else service.id for service in services]
     return run_attached(swarm.ctx, connect(swarm.ctx, swarm.manager), follow_command(subjects, options), ["-n"])

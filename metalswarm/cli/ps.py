@@ -53,7 +53,7 @@ def _is_shown(container: Container, status: str | None, *, with_ended: bool) -> 
     return with_ended or container.is_current
 
 
-def _row(container: Container, usage: Usage, down: frozenset[str]) -> _Row:
+def _row(container: Container, usage: Usage, down: set[str]) -> _Row:
     is_lost = container.host in down and container.task.state == "running"
     return {
         "Name": container.name,

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from metalswarm.settings.spec import ClusterSpec, Fleet
     from metalswarm.volumes.decisions.snapshots import Catalog, Snapshot
     from metalswarm.volumes.inspecting.review import Review
-    from metalswarm.volumes.records.observe import Seen
+    from metalswarm.volumes.records.observe import SwarmVolumes
     from metalswarm.volumes.records.record import Record
     from metalswarm.volumes.restoring.restore_plan import FromBackup, Source
 
@@ -173,7 +173,7 @@ def _check_choice(options: Mapping[str, bool], needing_time: Mapping[str, bool])
 
 
 def _backups(
-    record: Record, seen: Seen, volumes: Collection[str], moment: int | None, owner: str | None
+    record: Record, seen: SwarmVolumes, volumes: Collection[str], moment: int | None, owner: str | None
 ) -> dict[str, FromBackup]:
     from metalswarm.volumes.backups.repositories import read_catalog
     from metalswarm.volumes.restoring.restore_plan import backup_at, backup_from
@@ -209,7 +209,7 @@ def _replace(
         typer.echo(f"{host}: restored {', '.join(names)}")
 
 
-def _expand(record: Record, seen: Seen, names: Collection[str]) -> list[str]:
+def _expand(record: Record, seen: SwarmVolumes, names: Collection[str]) -> list[str]:
     """Replace the name of a Docker stack by its volumes, unless a volume has that name."""
     from metalswarm.volumes.restoring.restore_plan import volumes_by_stack
 

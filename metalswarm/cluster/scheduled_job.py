@@ -5,44 +5,22 @@ The job is a replicated service with no replicas and no restarts, which is scale
 
 from __future__ import annotations
 
-import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, fields, replace
 from functools import cached_property
 from itertools import takewhile
 from typing import Literal
 
 from metalswarm.cluster.cron import Cron
-from metalswarm.cluster.timer_records import ENDED, Entry, content_of, host_of, records_in, unix_time
+from metalswarm.cluster.timer_records import content_of, records_in
+from metalswarm.model.entries import Entry, unix_time
+from metalswarm.model.service import Service
+from metalswarm.model.snapshot import Snapshot
+from metalswarm.model.task import Task
 
-SCHEDULE_LABEL = "metalswarm.schedule"
-TIMEOUT_LABEL = "metalswarm.timeout"
 RECORD_PREFIX = "metalswarm-job-"
 LATEST_START_SECONDS = 3600
 _CLOCK_TOLERANCE_SECONDS = 300
-
-
-def schedule_of(spec: Entry) -> str:
-    """Return the schedule in the spec of a service; empty if it is no scheduled job."""
-    policy = (spec.get("TaskTemplate") or {}).get("RestartPolicy") or {}
-    runs_once = "Replicated" in (spec.get("Mode") or {}) and policy.get("Condition") == "none"
-    return str((spec.get("Labels") or {}).get(SCHEDULE_LABEL, "")) if runs_once else ""
-
-
-def seconds_in(duration: str) -> int:
-    """Read a duration like `90s`, `10m` or `1h30m`; 0 for any other text."""
-    match = re.fullmatch(r"(?:([0-9]+)h)?(?:([0-9]+)m)?(?:([0-9]+)s)?", duration)
-    hours, minutes, seconds = map(int, match.groups("0")) if match else (0, 0, 0)
-    return 3600 * hours + 60 * minutes + seconds
-
-
-def time_limit_of(spec: Entry) -> int:
-    """Return the seconds for which a run of a job may last; 0 without a limit."""
-    return seconds_in(str((spec.get("Labels") or {}).get(TIMEOUT_LABEL, "")))
-
-
-def scaled(spec: Entry, replicas: int) -> Entry:
-    return {**spec, "Mode": {"Replicated": {"Replicas": replicas}}}
 
 
 @dataclass(frozen=True)
@@ -97,35 +75,29 @@ class Job:
     """A scheduled job as a manager lists it.
 
     :ivar config: has its record; None before the timer has seen the job.
-    :ivar nodes: by ID.
     """
 
-    service: Entry
+    service: Service
     config: Entry | None
-    tasks: Sequence[Entry]
-    nodes: Mapping[str, Entry]
+    swarm: Snapshot
 
     @property
     def name(self) -> str:
-        return str(self.service["Spec"]["Name"])
+        return self.service.name
 
     @property
     def record_name(self) -> str:
-        return f"{RECORD_PREFIX}{self.service['ID']}"
-
-    @property
-    def version(self) -> int:
-        return int(self.service["Version"]["Index"])
+        return f"{RECORD_PREFIX}{self.service.id}"
 
     @property
     def replicas(self) -> int:
-        return int(self.service["Spec"]["Mode"]["Replicated"].get("Replicas") or 0)
+        return self.service.scale
 
     @property
     def runs_on_rollback(self) -> bool:
         """True if `docker service rollback` would restore the spec of a run, and so repeat it."""
-        previous = self.service.get("PreviousSpec") or {}
-        return bool(schedule_of(previous) and previous["Mode"]["Replicated"].get("Replicas"))
+        previous = self.service.previous
+        return bool(previous and previous.schedule and previous.scale)
 
     @cached_property
     def cron(self) -> Cron:
@@ -134,17 +106,16 @@ class Job:
     @cached_property
     def record(self) -> JobRecord:
         """The stored record. A new schedule counts from its deployment."""
-        schedule, content = schedule_of(self.service["Spec"]), content_of(self.config)
+        schedule, content = self.service.schedule, content_of(self.config)
         if content.get("schedule") != schedule:
-            deployed = unix_time(self.service["UpdatedAt"])
+            deployed = unix_time(self.service.updated)
             content |= {"schedule": schedule, "handled": max(deployed, content.get("handled", 0))}
         return JobRecord(**{field.name: content[field.name] for field in fields(JobRecord) if field.name in content})
 
     @property
-    def task(self) -> Entry | None:
+    def task(self) -> Task | None:
         """The task of the present run."""
-        present = (task for task in self.tasks if task["DesiredState"] != "remove")
-        return max(present, key=lambda task: str(task["CreatedAt"]), default=None)
+        return next((task for task in reversed(self.swarm.tasks_of(self.name)) if task.wanted != "remove"), None)
 
     def fault(self, now: int) -> str:
         """Return the failed or missed run, also one that a stopped timer has not recorded."""
@@ -171,7 +142,7 @@ class Job:
         due = self.cron.next_after(record.handled)
         if due > now or self._obstacle(now):
             return Decision(record)
-        claimed = replace(record, phase="running", handled=due, due=due, started=now, version=self.version)
+        claimed = replace(record, phase="running", handled=due, due=due, started=now, version=self.service.version)
         return Decision(claimed, replicas=1)
 
     def _with_missed(self, now: int) -> JobRecord:
@@ -190,26 +161,25 @@ class Job:
 
     def _obstacle(self, now: int) -> str:
         """Return why no run can start."""
-        if obstacle := next(filter(None, map(self._obstacle_in, self.tasks)), ""):
+        if obstacle := next(filter(None, map(self._obstacle_in, self.swarm.tasks_of(self.name))), ""):
             return obstacle
         return "an update was holding it back" if now < self.record.paused_until else ""
 
-    def _obstacle_in(self, task: Entry) -> str:
-        state, node = task["Status"]["State"], self.nodes.get(task.get("NodeID", ""))
-        if state in ENDED:
-            return "the previous run was being cleared away" if task["DesiredState"] == "remove" else ""
-        if node is None:
-            return "" if task.get("NodeID") else "the previous run was waiting for a node"
-        if node["Status"]["State"] != "down":
-            return f"the previous run had not ended on {host_of(node)}"
+    def _obstacle_in(self, task: Task) -> str:
+        if task.has_ended:
+            return "the previous run was being cleared away" if task.wanted == "remove" else ""
+        if (node := self.swarm.node(task.node)) is None:
+            return "" if task.node else "the previous run was waiting for a node"
+        if not node.down:
+            return f"the previous run had not ended on {node.host}"
         # A silent node may only be cut off. It has not got a task that it never accepted.
-        return "" if state == "assigned" else f"the previous run may still be active on {host_of(node)}, which is down"
+        return "" if task.state == "assigned" else f"the previous run may still be active on {node.host}, which is down"
 
     def _follow(self, record: JobRecord, now: int) -> Decision:
         is_late = now - record.due > LATEST_START_SECONDS
-        if self.version == record.version and not is_late:  # its manager has failed right after the claim
+        if self.service.version == record.version and not is_late:  # its manager has failed right after the claim
             return Decision(record, replicas=1)
-        if self.replicas and self.task and self.task["Status"]["State"] == "complete":
+        if self.replicas and self.task and self.task.state == "complete":
             fault = record.fault if record.fault_time > record.started else ""
             return Decision(replace(record, phase="ended", succeeded=now, fault=fault), replicas=0)
         if failure := self._failure(is_late=is_late) or self._overrun(now):
@@ -219,37 +189,26 @@ class Job:
 
     def _overrun(self, now: int) -> str:
         """Count the time from the start of the container, without the wait for a node or an image."""
-        task, limit = self.task, time_limit_of(self.service["Spec"])
-        if not (limit and task and task["Status"]["State"] == "running"):
+        task, limit = self.task, self.service.time_limit
+        if not (limit and task and task.state == "running"):
             return ""
-        started = unix_time(task["Status"]["Timestamp"])
+        started = unix_time(task.changed)
         return f"was stopped at its time limit of {limit} s" if now - started >= limit else ""
 
     def _failure(self, *, is_late: bool) -> str:
         if not self.replicas:
             return "was stopped by a deployment or by hand"
         task = self.task
-        error = task["Status"].get("Err") if task else ""
-        if task is None or not task.get("NodeID"):
+        error = task.message if task else ""
+        if task is None or not task.node:
             return f"was missed: {error or 'Swarm did not start it'}" if is_late else ""
-        if task["Status"]["State"] not in ENDED and task["DesiredState"] != "shutdown":
+        if not task.has_ended and task.wanted != "shutdown":
             return ""
-        host = host_of(self.nodes[task["NodeID"]]) if task["NodeID"] in self.nodes else "a removed node"
+        host = self.swarm.node_hosts.get(task.node, "a removed node")
         return f"failed on {host}: {error or 'the node went down or was drained'}"
 
 
-def jobs_in(
-    configs: Sequence[Entry], services: Sequence[Entry], tasks: Sequence[Entry], nodes: Sequence[Entry]
-) -> list[Job]:
-    """Return the scheduled jobs. Read the lists in this order, so that no record is newer than a task."""
-    records, by_id = records_in(configs), {node["ID"]: node for node in nodes}
-    return [
-        Job(
-            service,
-            records.get(f"{RECORD_PREFIX}{service['ID']}"),
-            [task for task in tasks if task.get("ServiceID") == service["ID"]],
-            by_id,
-        )
-        for service in services
-        if schedule_of(service["Spec"])
-    ]
+def scheduled_jobs(configs: Sequence[Entry], swarm: Snapshot) -> list[Job]:
+    """Return the scheduled jobs. Read the configs first, so that no record is newer than a task."""
+    records, scheduled = records_in(configs), (service for service in swarm.services if service.schedule)
+    return [Job(service, records.get(f"{RECORD_PREFIX}{service.id}"), swarm) for service in scheduled]

@@ -7,16 +7,12 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping
-from datetime import datetime
 from typing import Any
 
-Entry = Mapping[str, Any]
-"""An object as Docker's API lists it."""
+from metalswarm.model.entries import Entry
 
 RECORD_LABEL = "metalswarm.record"
 NOTIFY_RECORD = "metalswarm-notify"
-ENDED = ("complete", "failed", "shutdown", "rejected", "orphaned", "remove")
-"""States of a task without a process."""
 
 
 def is_record(config: Entry) -> bool:
@@ -40,13 +36,3 @@ def write_request(name: str, config: Entry | None, content: Mapping[str, Any]) -
     if config is None:
         return "/configs/create", {"Name": name, "Labels": labels, "Data": "Cg=="}  # a config cannot be empty
     return f"/configs/{config['ID']}/update?version={config['Version']['Index']}", {**config["Spec"], "Labels": labels}
-
-
-def unix_time(stamp: str) -> int:
-    """Convert a time of Swarm, which is always in UTC."""
-    return int(datetime.fromisoformat(f"{stamp[:19]}+00:00").timestamp())
-
-
-def host_of(node: Entry) -> str:
-    labels, description = node["Spec"].get("Labels") or {}, node.get("Description") or {}
-    return str(labels.get("metalswarm.host") or description.get("Hostname") or node["ID"])

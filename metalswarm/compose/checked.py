@@ -6,10 +6,10 @@ from functools import cached_property
 from typing import Any
 
 from metalswarm.compose.source import Source
-from metalswarm.compose.syntax.constraints import Constraint, read_constraint
 from metalswarm.compose.syntax.document import find_line, read_document
 from metalswarm.compose.syntax.objects import networks_in, object_name
 from metalswarm.compose.syntax.service import ServiceSettings
+from metalswarm.model.constraints import Constraint, read_constraint
 from metalswarm.settings.problems import Problems, spell
 from metalswarm.settings.spec import ClusterSpec, Fleet
 from metalswarm.settings.values.keys import Path

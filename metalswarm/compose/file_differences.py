@@ -8,7 +8,6 @@ import re
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any, NamedTuple
 
-from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
 from metalswarm.compose.deployment import IGNORED
 from metalswarm.compose.projects.program import FIXED_VARIABLES
 from metalswarm.compose.source import StackFiles
@@ -16,6 +15,8 @@ from metalswarm.compose.syntax.document import Text, entries, texts
 from metalswarm.compose.syntax.variables import substitute
 from metalswarm.compose.translating.restrictions import FIXED_ADDRESSES, dropped_need, dropped_restriction
 from metalswarm.compose.translating.translation import OVERLAY_OPTIONS, SERVICE_KEYS, is_literal_template
+from metalswarm.model.labels import SCHEDULE_LABEL
+from metalswarm.model.service import is_job_mode
 
 # Keys of a service that Compose's reading and the translation leave alone, except for the values that are found below.
 _SAME = (
@@ -196,7 +197,7 @@ class _File:
                 yield self._at(key, f"{place}.{key} is not written for Swarm")
         if "." in name:
             yield self._at(name, f"{place} has a dot in its name")
-        if self._value(self._merged(name, "deploy", "mode")).endswith("-job"):
+        if is_job_mode(self._value(self._merged(name, "deploy", "mode"))):
             if "update_config" in _map(service.get("deploy")):
                 yield self._at(name, f"{place} is a job with `update_config`")
         elif self._ends(name, service):

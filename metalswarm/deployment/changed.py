@@ -4,23 +4,14 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from metalswarm.actions import Action, Verb
-from metalswarm.cluster.job import is_job
 from metalswarm.compose.deployment import Deployment
-from metalswarm.compose.services.image_volumes import FROM_IMAGE
-from metalswarm.compose.services.volumes import (
-    Mount,
-    absolute,
-    bound_volumes,
-    consumers_in,
-    exclusive_mounts,
-    pin_of,
-    stopping_first,
-    with_volumes,
-)
+from metalswarm.compose.services.volumes import absolute, consumers_in, exclusive_mounts, pin_of, stopping_first
 from metalswarm.deployment.drift import digest_services
-from metalswarm.deployment.objects import Entry, mounts_of, name_of
-from metalswarm.swarm.spec import OWNER_LABEL
-from metalswarm.swarm.tasks.listing import service_of
+from metalswarm.model.constraints import with_volumes
+from metalswarm.model.entries import Entry
+from metalswarm.model.labels import FROM_IMAGE, OWNER_LABEL
+from metalswarm.model.service import Service
+from metalswarm.model.volume import Mount
 
 Bound = Mapping[str, Collection[str]]
 """The volumes to which each service is bound, by the service's name."""
@@ -40,81 +31,64 @@ def with_bindings(stack: Deployment, bound: Bound) -> Deployment:
     return replace(stack, document={**stack.document, "services": services})
 
 
-def rebound(entry: Entry, bound: Bound) -> Entry | None:
-    """Do the same to the spec of a running service. Return None without a change, and for a job, which would run."""
-    service, spec = service_of(entry), dict(entry["Spec"])
+def rebound(service: Service, bound: Bound) -> Service | None:
+    """Do the same to a running service. Return None without a change, and for a job, which would run."""
     if service.replicas is None:
         return None
-    volumes = {*bound.get(service.name, ())}
-    if bound_volumes(service.constraints) != volumes:
-        constraints = [*with_volumes(service.constraints, volumes)]
-        placement = {**(spec["TaskTemplate"].get("Placement") or {}), "Constraints": constraints}
-        spec["TaskTemplate"] = {**spec["TaskTemplate"], "Placement": placement}
-    writes = volumes & {*(mount.source for mount in exclusive_mounts(mounts_of(entry))), pin_of(service.name)}
-    for key in _ORDERED:
-        if writes and (spec.get(key) or {}).get("Order") == "start-first":  # as release 0.3 has deployed it
-            spec[key] = {**spec[key], "Order": "stop-first"}
-    return None if spec == entry["Spec"] else spec
+    volumes, edited = {*bound.get(service.name, ())}, service
+    if service.bound_volumes != volumes:
+        edited = service.with_constraints(with_volumes(service.constraints, volumes))
+    if volumes & {*(mount.source for mount in exclusive_mounts(service.mounts)), pin_of(service.name)}:
+        edited = edited.stopping_first()  # version 0.3 has deployed it start-first
+    return None if edited == service else edited
 
 
-def with_named_volumes(entry: Entry, mounts: Iterable[Mount], bound: Collection[str]) -> Entry:
-    """Return the spec of a running service with these volumes, as its next deployment would write it.
+def with_named_volumes(service: Service, mounts: Iterable[Mount], bound: Collection[str]) -> Service:
+    """Return a running service with these volumes, as its next deployment would write it.
 
     :param bound: those of the volumes that it gets a constraint for.
     """
-    spec, template = dict(entry["Spec"]), entry["Spec"]["TaskTemplate"]
-    listed = {absolute(given["Target"]): given for given in template["ContainerSpec"].get("Mounts") or ()}
+    listed = {absolute(given["Target"]): given for given in service.container.get("Mounts") or ()}
     for mount in mounts:
         named = {"Type": "volume", "Source": mount.source, "Target": mount.target}
         listed[absolute(mount.target)] = {**named, "VolumeOptions": {"Labels": dict(mount.labels)}}
 
     def order(given: Entry) -> str:
-        return given["Target"] if FROM_IMAGE in ((given.get("VolumeOptions") or {}).get("Labels") or ()) else ""
+        return given["Target"] if FROM_IMAGE in Mount.of(given).labels else ""
 
-    own = service_of(entry).constraints
-    constraints = [*with_volumes(own, {*bound_volumes(own), *bound})]
-    spec["TaskTemplate"] = {
-        **template,
-        "ContainerSpec": {**template["ContainerSpec"], "Mounts": sorted(listed.values(), key=order)},
-        "Placement": {**(template.get("Placement") or {}), "Constraints": constraints},
-    }
-    for key in filter(spec.get, _ORDERED):
-        spec[key] = {**spec[key], "Order": "stop-first"}
-        if spec[key].get("FailureAction") == "rollback":  # the earlier version would start without the data
-            spec[key]["FailureAction"] = "pause"
-    return spec
+    service = service.with_container(Mounts=sorted(listed.values(), key=order))
+    service = service.with_constraints(with_volumes(service.constraints, {*service.bound_volumes, *bound}))
+    configs = {key: {**service.spec[key], "Order": "stop-first"} for key in _ORDERED if service.spec.get(key)}
+    for config in configs.values():
+        if config.get("FailureAction") == "rollback":  # the earlier version would start without the data
+            config["FailureAction"] = "pause"
+    return service.with_spec(**configs)
 
 
 def service_actions(
     cluster: str,
     stacks: Iterable[Deployment],
-    before: Sequence[Entry],
-    after: Sequence[Entry],
+    before: Sequence[Service],
+    after: Sequence[Service],
     seed: bytes,
     deployed: Collection[str] = (),
 ) -> Iterator[Action]:
     """Yield what the deployment of these stacks has done to their services.
 
-    :param before, after: the services, as the API lists them.
     :param deployed: services of the last update. `docker stack deploy` by hand removes their owner.
     """
     names = [stack.name for stack in stacks]
-    was, now = (digest_services([*map(_without_platforms, services)], names, seed) for services in (before, after))
-    jobs = {name_of(entry) for entry in after if is_job(entry)}
+    # Docker drops the image's platforms when it deploys a service again. That restarts no task.
+    sides = ([service.with_placement(Platforms=None) for service in side] for side in (before, after))
+    was, now = (digest_services(side, names, seed) for side in sides)
+    jobs = {service.name for service in after if service.is_job}
     # A service that is taken over is new to this Pulumi stack.
-    ours = {name_of(entry) for entry in before if OWNER_LABEL in (entry["Spec"].get("Labels") or {})}
+    ours = {service.name for service in before if OWNER_LABEL in service.labels}
     for name, digest in now.items():
         if name not in was or not (name in ours or name in deployed):
             yield Action(Verb.CREATE_SERVICE, cluster, name)
         elif digest != was[name] or name in jobs:
             yield Action(Verb.UPDATE_SERVICE, cluster, name)
-
-
-def _without_platforms(entry: Entry) -> Entry:
-    """Docker drops the image's platforms when it deploys a service again. That restarts no task."""
-    template = entry["Spec"]["TaskTemplate"]
-    placement = {**(template.get("Placement") or {}), "Platforms": None}
-    return {"Spec": {**entry["Spec"], "TaskTemplate": {**template, "Placement": placement}}}
 
 
 def _constrained(service: Entry, volumes: Collection[str]) -> Entry:

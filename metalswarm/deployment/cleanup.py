@@ -8,7 +8,6 @@ from metalswarm.advice import on_host
 from metalswarm.compose.deployment import Deployment
 from metalswarm.context import Context
 from metalswarm.deployment.manager import update_service
-from metalswarm.deployment.objects import Entry, id_of, name_of
 from metalswarm.deployment.plan import (
     Contents,
     StackPlan,
@@ -16,14 +15,17 @@ from metalswarm.deployment.plan import (
 )
 from metalswarm.docker.api import PASSING_ERRORS, DockerApi, EngineRefused
 from metalswarm.errors import ClusterError
+from metalswarm.model.labels import ONE_OFF_LABEL
+from metalswarm.model.service import Service
+from metalswarm.model.snapshot import Snapshot
+from metalswarm.model.task import ALIVE
 from metalswarm.swarm.managers import Managers
 from metalswarm.swarm.supervision.durations import (
     own_update_seconds,
 )
 from metalswarm.swarm.supervision.removal import await_ended
 from metalswarm.swarm.supervision.scheduled import forget_removed_jobs
-from metalswarm.swarm.tasks.listing import read_tasks, task_of
-from metalswarm.swarm.tasks.one_offs import has_ended, is_one_off
+from metalswarm.swarm.tasks.one_offs import abandoned_runs
 from metalswarm.wait import Pending, wait_until
 
 # Time in which the tasks of an update leave a network.
@@ -66,24 +68,24 @@ def finish_removals(ctx: Context, cluster: str, managers: Managers, plan: StackP
 def _give_up_ports(ctx: Context, managers: Managers, ports: Mapping[str, Collection[tuple[int, str]]]) -> None:
     """Take ports from services, by their IDs. Docker listens on a port until the last task that had it has ended."""
     with managers() as api:
-        entries, nodes = [entry for entry in api.services() if id_of(entry) in ports], len(api.nodes())
-        old = {task.id for task in read_tasks(api, [*map(id_of, entries)])} if entries else set()
-    for entry in entries:
-        update_service(ctx, managers, id_of(entry), partial(_without_ports, ports[id_of(entry)]))
-    if not entries:
+        services, nodes = [service for service in api.services() if service.id in ports], len(api.nodes())
+        old = {task.id for task in api.service_tasks(service.id for service in services)}
+    for service in services:
+        update_service(ctx, managers, service.id, partial(_without_ports, ports[service.id]))
+    if not services:
         return
-    names = {id_of(entry): name_of(entry) for entry in entries}
+    names = {service.id: service.name for service in services}
 
     def probe() -> bool | Pending:
         with managers() as api:
-            down = {node["ID"] for node in api.nodes() if node["Status"]["State"] == "down"}
-            tasks = [task for task in map(task_of, api.all_tasks()) if task.id in old and task.node not in down]
-        if holders := [task.service for task in tasks if task.state in ("starting", "running")]:
+            down = {node.id for node in api.nodes() if node.down}
+            tasks = [task for task in api.all_tasks() if task.id in old and task.node not in down]
+        if holders := [task.service for task in tasks if task.state in ALIVE]:
             port = min(ports[holders[0]])[0]
             return Pending.awaiting(f"port {port} (old tasks of {names[holders[0]]} still have it)")
         return True
 
-    longest = max(own_update_seconds(entry, nodes) for entry in entries)
+    longest = max(own_update_seconds(service, nodes) for service in services)
     wait_until(
         "the ports that change hands are free",
         probe,
@@ -111,11 +113,10 @@ def remove_unused(ctx: Context, cluster: str, managers: Managers, wanted: Sequen
 
 def _remove_ended_runs(api: DockerApi, contents: Contents) -> Contents:
     """Return the contents without the remains of `metalswarm run`, which would keep old secrets and networks."""
-    one_offs = [*filter(is_one_off, contents.services)]
-    tasks = api.all_tasks() if one_offs else []
-    ended = [service for service in one_offs if has_ended(service, tasks)]
+    has_runs = any(ONE_OFF_LABEL in service.labels for service in contents.services)
+    ended = abandoned_runs(Snapshot(contents.services, api.all_tasks())) if has_runs else []
     for service in ended:
-        api.service_remove(service["ID"])
+        api.service_remove(service.id)
     return read_contents(api) if ended else contents
 
 
@@ -149,11 +150,9 @@ def _remove(ctx: Context, cluster: str, managers: Managers, kind: str, id_: str,
     )
 
 
-def _without_ports(ports: Collection[tuple[int, str]], entry: Entry) -> Entry:
-    """Return the spec of a service without the published ports that another one gets."""
-    endpoint = entry["Spec"]["EndpointSpec"]
-    kept = [port for port in endpoint["Ports"] if (port.get("PublishedPort"), port.get("Protocol", "tcp")) not in ports]
+def _without_ports(ports: Collection[tuple[int, str]], service: Service) -> Service:
+    """Return a service without the published ports that another one gets."""
+    listed = service.port_specs
+    kept = [port for port in listed if (port.get("PublishedPort"), port.get("Protocol", "tcp")) not in ports]
     # Swarm keeps a task with the old ports if it finds that only the placement has changed.
-    template = entry["Spec"]["TaskTemplate"]
-    template = {**template, "ForceUpdate": int(template.get("ForceUpdate") or 0) + 1}
-    return {**entry["Spec"], "TaskTemplate": template, "EndpointSpec": {**endpoint, "Ports": kept}}
+    return service.with_spec(EndpointSpec={**service.spec["EndpointSpec"], "Ports": kept}).restarted()

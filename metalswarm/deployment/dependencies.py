@@ -6,10 +6,10 @@ from dataclasses import dataclass
 from metalswarm.compose.services.routes import NETWORK
 from metalswarm.compose.services.volumes import mounts_in
 from metalswarm.compose.syntax.objects import networks_in, object_name
-from metalswarm.deployment.objects import Entry, id_of, labels_of, mounts_of, name_of, networks_of, subnets_in
+from metalswarm.deployment.objects import name_of, subnets_in
 from metalswarm.deployment.plan import Contents, StackPlan, external_objects, own_objects
 from metalswarm.deployment.release import Release, published_by
-from metalswarm.swarm.spec import NAMESPACE
+from metalswarm.model.service import Service
 
 _Key = tuple[str, str]
 
@@ -28,10 +28,10 @@ class Clearing:
     is_done: bool = False
 
 
-def plan_clearings(plan: StackPlan, releases: Sequence[Release], services: Sequence[Entry]) -> list[Clearing]:
+def plan_clearings(plan: StackPlan, releases: Sequence[Release], services: Sequence[Service]) -> list[Clearing]:
     """Split what goes before the first stages into independent parts. A stack belongs to at most one part.
 
-    :param services: of the swarm, as the API lists them.
+    :param services: of the swarm.
     """
     groups: list[set[_Key]] = []
     for keys in _connections(plan, releases, services):
@@ -50,16 +50,16 @@ def plan_clearings(plan: StackPlan, releases: Sequence[Release], services: Seque
     ]
 
 
-def _connections(plan: StackPlan, releases: Sequence[Release], services: Sequence[Entry]) -> Iterator[set[_Key]]:
+def _connections(plan: StackPlan, releases: Sequence[Release], services: Sequence[Service]) -> Iterator[set[_Key]]:
     """Yield each object that goes early, together with the stacks and networks that depend on it."""
     late_services = {id_ for release in releases for id_ in release.removals}
     late_ports = {id_ for release in releases for id_ in release.ports}
-    for entry in services:
-        id_, stack = id_of(entry), labels_of(entry).get(NAMESPACE)
+    for service in services:
+        id_, stack = service.id, service.stack
         own = _keys(release for release in releases if release.name == stack)
         if id_ in plan.services and id_ not in late_services:
-            heirs = _keys(release for release in releases if _takes_place_of(release, entry))
-            networks = {("network", network) for network in networks_of(entry) & {*plan.networks}}
+            heirs = _keys(release for release in releases if _takes_place_of(release, service))
+            networks = {("network", network) for network in service.networks & {*plan.networks}}
             yield {("service", id_), *own, *heirs, *networks}
         if id_ in plan.ports and id_ not in late_ports:
             yield {("ports", id_), *own, *_heirs_of_ports(plan.ports[id_], releases)}
@@ -81,15 +81,15 @@ def _heirs_of_network(name: str, releases: Sequence[Release]) -> set[_Key]:
     return _keys(release for release in releases if name in _networks(release) or _chosen_networks(release))
 
 
-def _takes_place_of(release: Release, entry: Entry) -> bool:
+def _takes_place_of(release: Release, service: Service) -> bool:
     """Return True if a stack wants the name, a port or the data of a service."""
-    written = {mount.source for mount in mounts_of(entry) if mount.source and not mount.read_only}
+    written = {mount.source for mount in service.mounts if mount.source and not mount.read_only}
     mounted = {
         mount.source
-        for service in release.services.values()
-        for mount in mounts_in(release.name, release.stack.document, service)
+        for settings in release.services.values()
+        for mount in mounts_in(release.name, release.stack.document, settings)
     }
-    return name_of(entry) in release.services or bool(published_by(entry) & _ports(release) or written & mounted)
+    return service.name in release.services or bool(published_by(service) & _ports(release) or written & mounted)
 
 
 def _ports(release: Release) -> set[str]:
@@ -114,7 +114,7 @@ def awaited_stack(release: Release, earlier: Sequence[Release], contents: Conten
     :param earlier: the releases before this one in the order of the plan.
     """
     kinds = {"networks": contents.networks, "secrets": contents.secrets, "configs": contents.configs}
-    existing = {(kind, name_of(entry)) for kind, entries in kinds.items() for entry in entries}
+    existing = {(kind, name_of(listed)) for kind, objects in kinds.items() for listed in objects}
     missing = {*external_objects(release.stack)} - existing
     creates_networks = any(kind == "networks" for kind, _ in {*own_objects(release.stack)} - existing)
     for other in (other for other in earlier if other.continues):

@@ -7,7 +7,6 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
-from metalswarm.cluster.job import is_job
 from metalswarm.compose.deployment import Deployment, deployment_of
 from metalswarm.compose.normal_form import has_docker, normalise_here, with_mtu
 from metalswarm.compose.output_cache import OutputCache
@@ -28,7 +27,6 @@ from metalswarm.deployment.gate import Gate
 from metalswarm.deployment.ingress import closed_services
 from metalswarm.deployment.manager import newest_manager, services_named
 from metalswarm.deployment.minimum import recreated_with_minimum
-from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of
 from metalswarm.deployment.paused import diagnosed, version_of
 from metalswarm.deployment.plan import StackPlan, plan_stacks
 from metalswarm.deployment.record import Scope
@@ -39,16 +37,15 @@ from metalswarm.deployment.stopped import blames_version, retry_command
 from metalswarm.deployment.turn import Turn
 from metalswarm.deployment.verify import failed_updates
 from metalswarm.errors import Cancelled, ClusterError, MetalError, PlanRefused
+from metalswarm.model.node import Node
+from metalswarm.model.service import Service
+from metalswarm.model.service_state import Phase
 from metalswarm.swarm.health.tasks import find_ailing
 from metalswarm.swarm.managers import Managers, ReachableManagers, any_manager, open_manager
 from metalswarm.swarm.network.mtu import detected_mtu
-from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
 from metalswarm.swarm.stacks_values import read_values
 from metalswarm.swarm.supervision.arrivals import await_cards
 from metalswarm.swarm.tasks.jobs import stop_job
-from metalswarm.swarm.tasks.listing import read_tasks
-from metalswarm.swarm.tasks.restarts import max_restarts
-from metalswarm.swarm.tasks.service_state import Phase
 
 # Versions of the command from which it can print the normal form.
 _CONFIG_VERSION = 23
@@ -133,9 +130,9 @@ def _stop_failed_jobs(managers: Managers, releases: Sequence[Release]) -> None:
     if not failed:
         return
     with suppress(MetalError), managers() as api:  # no error, and no Ctrl-C, may hide why the release has failed
-        for entry in services_named(api, failed):
-            if is_job(entry) and max_restarts(entry) == math.inf:
-                stop_job(api, entry)
+        for service in services_named(api, failed):
+            if service.is_job and service.max_restarts == math.inf:
+                stop_job(api, service)
 
 
 def _stays_stopped(release: Release, scope: Scope) -> bool:
@@ -202,7 +199,7 @@ def _read_previewed(ctx: Context, cluster: str, root: Path, digests: Mapping[str
 
 def _plan(
     ctx: Context, cluster: str, wanted: Sequence[Deployment], scope: Scope
-) -> tuple[StackPlan, Sequence[Entry], Sequence[Entry]]:
+) -> tuple[StackPlan, Sequence[Service], Sequence[Node]]:
     """Return the plan, and the services and nodes that the swarm has."""
     with any_manager(ctx, cluster)() as api:
         contents = read_contents(api)
@@ -250,15 +247,15 @@ def observe_services(ctx: Context, cluster: str, stacks: Collection[str]) -> Obs
     """
     with open_manager(ctx, cluster) as (api, _):
         services = api.services()
-        in_stacks = [service for service in services if labels_of(service).get(NAMESPACE) in stacks]
-        ailing = find_ailing(ctx, api, read_tasks(api, [*map(id_of, in_stacks)]))
+        in_stacks = [service for service in services if service.stack in stacks]
+        ailing = find_ailing(ctx, api, api.service_tasks([service.id for service in in_stacks]))
         faults = {one.name: UNLISTED_TASK for one in ailing if one.needs_restart and not one.obstacle}
         faults |= dict.fromkeys(closed_services(ctx, cluster, api, in_stacks), CLOSED_PORT)
         faults |= dict.fromkeys(failed_updates(api, services), FAILED_UPDATE)
     digests = digest_services(services, stacks, ctx.credentials.seed())
     return ObservedServices(
         digests={name: digest + faults.get(name, "") for name, digest in digests.items()},
-        own={name_of(service) for service in services if labels_of(service).get(OWNER_LABEL) == ctx.fleet.owner},
+        own={service.name for service in services if service.owner == ctx.fleet.owner},
     )
 
 

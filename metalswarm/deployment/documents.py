@@ -8,8 +8,9 @@ from metalswarm.compose.deployment import Deployment
 from metalswarm.compose.services.image_volumes import Names, with_image_volumes
 from metalswarm.compose.services.safe_updates import with_defaults
 from metalswarm.compose.source import Source
-from metalswarm.deployment.objects import Entry, name_of
 from metalswarm.deployment.paused import with_versions
+from metalswarm.model.node import Node
+from metalswarm.model.service import Service
 
 # API 1.44 has `start_interval`, but the first versions of Docker 25 do not pass it on to a task. 20.10 refuses it.
 _FIRST_ENGINE = 26
@@ -20,14 +21,14 @@ class Documents:
     """The Docker stacks of a release.
 
     :ivar written: their deployments without defaults.
-    :ivar services, nodes: of the swarm, as the API lists them.
+    :ivar services, nodes: of the swarm.
     :ivar restarts: services whose tasks are replaced according to the preview.
     """
 
     sources: Sequence[Source]
     written: Sequence[Deployment]
-    services: Sequence[Entry] = field(repr=False)
-    nodes: Sequence[Entry]
+    services: Sequence[Service] = field(repr=False)
+    nodes: Sequence[Node]
     restarts: Collection[str]
     seed: bytes = field(repr=False)
 
@@ -42,20 +43,15 @@ class Documents:
                 document["services"][key] = {**service, "healthcheck": check}
         return with_versions(replace(stack, document=document), self.seed)
 
-    def _takes_start_interval(self, service: str) -> bool:
+    def _takes_start_interval(self, name: str) -> bool:
         """Let a service that keeps its tasks also keep what it has, because a preview does not know the engines."""
-        entry = next((entry for entry in self.services if name_of(entry) == service), None)
-        if entry and service not in self.restarts:
-            return _has_start_interval(entry)
+        service = next((service for service in self.services if service.name == name), None)
+        if service and name not in self.restarts:
+            return bool(service.start_interval)
         return _oldest_engine(self.nodes) >= _FIRST_ENGINE
 
 
-def _has_start_interval(entry: Entry) -> bool:
-    return bool((entry["Spec"]["TaskTemplate"]["ContainerSpec"].get("Healthcheck") or {}).get("StartInterval"))
-
-
-def _oldest_engine(nodes: Sequence[Entry]) -> int:
+def _oldest_engine(nodes: Sequence[Node]) -> int:
     """Return its major version. A node that has not described itself yet does not count."""
-    engines = ((node.get("Description") or {}).get("Engine") or {} for node in nodes)
-    majors = (re.match(r"\d+", engine.get("EngineVersion") or "") for engine in engines)
+    majors = (re.match(r"\d+", node.engine_version) for node in nodes)
     return min((int(major[0]) for major in majors if major), default=0)

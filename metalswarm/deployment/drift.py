@@ -8,10 +8,11 @@ from metalswarm.actions import Line, Verb, named
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.digest import digest_with
 from metalswarm.compose.services.image_volumes import named_in
-from metalswarm.compose.services.volumes import bound_volumes, with_volumes
 from metalswarm.deployment.images import has_hand_image
-from metalswarm.deployment.objects import Entry, labels_of, mounts_of, name_of
-from metalswarm.swarm.spec import NAMESPACE
+from metalswarm.model.constraints import with_volumes
+from metalswarm.model.entries import part
+from metalswarm.model.labels import VERSION_LABEL
+from metalswarm.model.service import Service
 from metalswarm.swarm.tasks.jobs import as_deployed
 
 FAILED_UPDATE = " after a failed update"
@@ -20,8 +21,6 @@ CLOSED_PORT = " with a closed port"
 """A refresh adds this to the digest of a service whose published ports a node does not forward."""
 UNLISTED_TASK = " with a task outside the DNS"
 """A refresh adds this to the digest of a service that has a running task which is missing from Swarm's DNS."""
-VERSION_LABEL = "metalswarm.version"
-"""Label with a digest of what a service's tasks get from the files. Its arrival is no change of the service."""
 
 _REPAIRS = {
     FAILED_UPDATE: "is deployed again, because Swarm has paused or rolled back its last update",
@@ -30,45 +29,39 @@ _REPAIRS = {
 }
 
 
-def digest_services(services: Sequence[Mapping[str, Any]], stacks: Collection[str], seed: bytes) -> dict[str, str]:
+def digest_services(services: Sequence[Service], stacks: Collection[str], seed: bytes) -> dict[str, str]:
     """Return a digest of the settings of each service by its name.
 
-    :param services: as the API lists them.
     :param stacks: Docker stacks whose services count.
     """
-    own = (entry for entry in services if labels_of(entry).get(NAMESPACE) in stacks)
-    return {name_of(entry): digest_service(entry, seed) for entry in own}
+    return {service.name: digest_service(service, seed) for service in services if service.stack in stacks}
 
 
-def digest_service(entry: Entry, seed: bytes) -> str:
-    settings = _settings(as_deployed(entry["Spec"]))
-    # Releases up to 0.4 recorded a service with such an image as correct. It must not match that record.
-    return digest_with(seed, [settings, "image set by hand"] if has_hand_image(entry) else settings)
+def digest_service(service: Service, seed: bytes) -> str:
+    settings = _settings(as_deployed(service).spec)
+    # Versions up to 0.4 recorded a service with such an image as correct. It must not match that record.
+    return digest_with(seed, [settings, "image set by hand"] if has_hand_image(service) else settings)
 
 
-def is_as_recorded(entry: Entry, recorded: str, seed: bytes) -> bool:
+def is_as_recorded(service: Service, recorded: str, seed: bytes) -> bool:
     """Return True if nobody has changed a service. Its first binding may have made it stop-first."""
-    spec = entry["Spec"]
-    variants = [entry, *_before_naming(entry)]
-    if bound_volumes((spec["TaskTemplate"].get("Placement") or {}).get("Constraints") or ()):
-        variants.append(
-            {"Spec": {**spec, "UpdateConfig": {**(spec.get("UpdateConfig") or {}), "Order": "start-first"}}}
-        )
+    variants = [service, *_before_naming(service)]
+    if service.bound_volumes:
+        variants.append(service.with_spec(UpdateConfig={**part(service.spec, "UpdateConfig"), "Order": "start-first"}))
     return any(digest_service(variant, seed) == recorded for variant in variants)
 
 
-def _before_naming(entry: Entry) -> Iterator[Entry]:
+def _before_naming(service: Service) -> Iterator[Service]:
     """Yield the settings that a service may have had before an update gave names to the volumes of its image."""
-    spec, template = entry["Spec"], entry["Spec"]["TaskTemplate"]
-    if not (named := named_in(mounts_of(entry))):
+    if not (named := named_in(service.mounts)):
         return
-    mounts = [mount for mount in template["ContainerSpec"]["Mounts"] if mount["Target"] not in named]
-    template = {**template, "ContainerSpec": {**template["ContainerSpec"], "Mounts": mounts}}
+    unnamed = [mount for mount in service.container["Mounts"] if mount["Target"] not in named]
     orders: tuple[dict[str, str], ...] = ({}, {"Order": "start-first"})
     for order, action, rollback_order in product(orders, ({}, {"FailureAction": "rollback"}), orders):
-        update = {**(spec.get("UpdateConfig") or {}), **order, **action}
-        rollback = {**(spec.get("RollbackConfig") or {}), **rollback_order}
-        yield {"Spec": {**spec, "TaskTemplate": template, "UpdateConfig": update, "RollbackConfig": rollback}}
+        yield service.with_container(Mounts=unnamed).with_spec(
+            UpdateConfig={**part(service.spec, "UpdateConfig"), **order, **action},
+            RollbackConfig={**part(service.spec, "RollbackConfig"), **rollback_order},
+        )
 
 
 def _settings(spec: Mapping[str, Any]) -> Any:

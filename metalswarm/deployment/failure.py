@@ -4,20 +4,16 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from metalswarm.cluster.job import is_job
-from metalswarm.compose.services.volumes import bound_volumes
 from metalswarm.compose.source import Source
 from metalswarm.context import Context
-from metalswarm.deployment.images import image_of, is_image
-from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of, written_by
+from metalswarm.deployment.images import is_image
 from metalswarm.deployment.release import Release
 from metalswarm.deployment.steps import Steps
 from metalswarm.deployment.verify import running_images
 from metalswarm.errors import ClusterError
 from metalswarm.masking import masked, masked_output
-from metalswarm.swarm.spec import NAMESPACE
+from metalswarm.model.service import Service
 from metalswarm.swarm.supervision.advice import SwarmServices, advise, read_swarm
-from metalswarm.swarm.tasks.listing import service_of, task_of
 from metalswarm.swarm.tasks.task_errors import TaskErrors
 
 _LONGEST_LINE = 300
@@ -28,12 +24,12 @@ def explain_failures(steps: Steps, sources: Sequence[Source]) -> ClusterError:
     """Return one error for all releases that have failed."""
     ctx = steps.ctx
     with steps.managers() as api:
-        swarm, tasks = read_swarm(api, ctx.fleet, steps.cluster), api.all_tasks()
-    before = {name_of(entry): entry for entry in steps.before}
+        swarm = replace(read_swarm(api, ctx.fleet, steps.cluster), tasks=api.all_tasks())
+    before = {service.name: service for service in steps.before}
     causes, details, cures, ways_back = list[str](), list[str](), list[str](), list[str]()
     for release in steps.releases:
         if release.has_failed:
-            failure = _Failure(ctx, release, swarm, tasks)
+            failure = _Failure(ctx, release, swarm)
             causes += map(masked, failure.causes())
             details += (masked(line)[:_LONGEST_LINE] for line in (*failure.versions(), *failure.output()))
             if release.refusal:
@@ -60,17 +56,18 @@ def advise_on_refusal(refusal: str, source: Source, file: str) -> str:
 
 
 class _Failure:
-    def __init__(self, ctx: Context, release: Release, swarm: SwarmServices, tasks: Sequence[Entry]) -> None:
-        self._release, self._swarm, self._tasks = release, swarm, tasks
+    def __init__(self, ctx: Context, release: Release, swarm: SwarmServices) -> None:
+        self._release, self._swarm = release, swarm
         self._errors = TaskErrors(ctx)
-        self._entries = {name_of(entry): entry for entry in swarm.entries if name_of(entry) in release.services}
+        self._services = {service.name: service for service in swarm.services if service.name in release.services}
 
     def causes(self) -> Iterator[str]:
         if self._release.refusal:
             yield f"stack {self._release.name}: {masked_output(self._release.refusal)}"
         for name, state in self._release.failures.items():
             problem = state.problem
-            if _is_rolled_back(self._entries.get(name, {})):  # the failure was noted before the rollback ended
+            # The failure may have been noted before the rollback ended.
+            if name in self._services and self._services[name].update_state == "rollback_completed":
                 problem = problem.replace("rollback started", "rollback completed")
             yield f"service {name}: {replace(state, problem=problem, cause=masked_output(state.cause))}"
         yield from (problem.what for problem in self._release.unreachable.values())
@@ -82,46 +79,42 @@ class _Failure:
         yield from (problem.next_step for problem in self._release.unreachable.values())
 
     def versions(self) -> Iterator[str]:
-        for name, entry in sorted(self._entries.items()):
-            if is_job(entry):
+        for name, service in sorted(self._services.items()):
+            if service.is_job:
                 continue
-            counts = sorted(running_images(self._tasks, entry).items())
+            counts = sorted(running_images(self._swarm.tasks_of(name)).items())
             versions = " and ".join(f"{_short(image)} ({count} task{'s' * (count > 1)})" for image, count in counts)
             serves = f"now serves {versions}" if versions else "has no running task"
-            yield f"{name} {serves}{self._fate(entry)}"
+            yield f"{name} {serves}{self._fate(service)}"
 
-    def _fate(self, entry: Entry) -> str:
-        if name_of(entry) in self._release.waiting:
+    def _fate(self, service: Service) -> str:
+        if service.name in self._release.waiting:
             return "; it was not updated"
-        if _is_rolled_back(entry):
+        if service.update_state == "rollback_completed":
             return "; it was rolled back"
         return ""
 
     def output(self) -> Iterator[str]:
         for name, state in self._release.failures.items():
-            if name not in self._entries:
+            if name not in self._services:
                 continue
-            own = (task_of(task) for task in self._tasks if task["ServiceID"] == id_of(self._entries[name]))
+            own = self._swarm.tasks_of(name)
             failed = [task for task in own if task.message and state.cause.startswith(task.message)]
             if lines := self._errors.last_output(failed, self._swarm.nodes):
                 yield f"last output of {name}:"
                 yield from (f"  | {line}" for line in lines)
 
-    def way_back(self, before: Mapping[str, Entry]) -> Iterator[str]:
+    def way_back(self, before: Mapping[str, Service]) -> Iterator[str]:
         release = self._release
-        has_run = any(labels_of(entry).get(NAMESPACE) == release.name for entry in before.values())
+        has_run = any(service.stack == release.name for service in before.values())
         if not (release.deployed and has_run):
             return
         yield f"To go back, revert the edit of stack {release.name} and run `pulumi up`"
         for name in sorted(release.deployed & before.keys()):
             old, new = before[name], str(release.services[name]["image"])
-            has_data = written_by(old) or bound_volumes(service_of(old).constraints)
-            if has_data and not is_image(image_of(old), new):
-                yield f"{new} may have changed the data of {name}, so check that {_short(image_of(old))} can read it"
-
-
-def _is_rolled_back(entry: Entry) -> bool:
-    return (entry.get("UpdateStatus") or {}).get("State") == "rollback_completed"
+            has_data = old.written_volumes or old.bound_volumes
+            if has_data and not is_image(old.image, new):
+                yield f"{new} may have changed the data of {name}, so check that {_short(old.image)} can read it"
 
 
 def _short(image: str) -> str:

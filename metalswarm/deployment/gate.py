@@ -5,7 +5,7 @@ from typing import Protocol
 
 from metalswarm.advice import Problem
 from metalswarm.compose.deployment import Deployment
-from metalswarm.deployment.objects import Entry
+from metalswarm.model.service import Service
 
 
 class Unproved(Problem):
@@ -25,13 +25,13 @@ class Gate(Protocol):
         :param resolve: the value of `--resolve-image` for its deployment.
         """
 
-    def confirm(self, stack: Deployment, deployed: Collection[str], before: Sequence[Entry]) -> dict[str, Problem]:
+    def confirm(self, stack: Deployment, deployed: Collection[str], before: Sequence[Service]) -> dict[str, Problem]:
         """Judge the deployed services when their tasks run, and undo the change of those that fail.
 
         :param before: the services before the update.
         """
 
-    def review(self, before: Sequence[Entry], judged: Collection[str]) -> dict[str, Problem]:
+    def review(self, before: Sequence[Service], judged: Collection[str]) -> dict[str, Problem]:
         """Return the faults that are left when all releases have succeeded. Nothing is undone for them."""
 
     def close(self) -> None:

@@ -3,35 +3,27 @@
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
 from metalswarm.compose.deployment import Deployment
-from metalswarm.compose.services.image_volumes import (
-    FROM_IMAGE,
-    Names,
-    StackService,
-    named_in,
-    services_of,
-)
-from metalswarm.compose.services.volumes import DISPOSABLE, absolute, exclusive_mounts
-from metalswarm.compose.syntax.constraints import read_constraint
-from metalswarm.compose.syntax.names import BUILT_LABEL
+from metalswarm.compose.services.image_volumes import Names, StackService, named_in, services_of
+from metalswarm.compose.services.volumes import absolute, exclusive_mounts
 from metalswarm.context import Context
 from metalswarm.deployment.builds.stock import ready_nodes
-from metalswarm.deployment.images import IMAGE_LABEL, has_hand_image, image_of
-from metalswarm.deployment.objects import Entry, id_of, labels_of, mounts_of, name_of
+from metalswarm.deployment.images import has_hand_image
 from metalswarm.docker.api import DockerApi, EngineRefused
 from metalswarm.docker.image import full_name
 from metalswarm.docker.registry import registry_login
 from metalswarm.errors import ClusterError, HostError, PlanRefused
 from metalswarm.host.connection import connect_quietly
+from metalswarm.model.constraints import read_constraint
+from metalswarm.model.labels import BUILT_LABEL, DISPOSABLE, FROM_IMAGE, IMAGE_LABEL, SCHEDULE_LABEL
+from metalswarm.model.node import Node
+from metalswarm.model.service import Service
 from metalswarm.parallel import in_parallel
 from metalswarm.swarm.image_supply.images import PARALLEL_TRANSFERS
 from metalswarm.swarm.image_supply.prefetch import ImageMissing
 from metalswarm.swarm.managers import Managers
 from metalswarm.swarm.record import open_record
 from metalswarm.swarm.supervision.advice import advise, pull_advice, read_swarm
-from metalswarm.swarm.tasks.listing import read_tasks
-from metalswarm.swarm.tasks.placement import NodeCandidate
 
 
 @dataclass
@@ -54,37 +46,42 @@ def image_notes(ctx: Context, cluster: str) -> ImageNotes:
     return ctx.shared(_Notes).setdefault(cluster, ImageNotes())
 
 
-def names_in_swarm(services: Iterable[Entry]) -> Names:
-    return {name_of(entry): names for entry in services if (names := named_in(mounts_of(entry)))}
+def names_in_swarm(services: Iterable[Service]) -> Names:
+    return {current.name: names for current in services if (names := named_in(current.mounts))}
 
 
 def ask_images(
-    ctx: Context, cluster: str, managers: Managers, stack: Deployment, deployed: Collection[str], live: Sequence[Entry]
+    ctx: Context,
+    cluster: str,
+    managers: Managers,
+    stack: Deployment,
+    deployed: Collection[str],
+    live: Sequence[Service],
 ) -> Names:
     """Return the name of a volume for each path that the images of the deployed services declare.
 
-    :param live: the services of the swarm, as the API lists them.
+    :param live: the services of the swarm.
     :raises ImageMissing: no host can get an image.
     :raises PlanRefused: a service would lose the data in such a path.
     """
-    entries, notes = {name_of(entry): entry for entry in live}, image_notes(ctx, cluster)
+    by_name, notes = {current.name: current for current in live}, image_notes(ctx, cluster)
     services = [service for name, service in services_of({stack.name: stack.document}).items() if name in deployed]
     asked = [service for service in services if service.labels.get(DISPOSABLE) != "true"]
-    declared = _Images(ctx, cluster, managers, entries).ask(asked) if asked else {}
+    declared = _Images(ctx, cluster, managers, by_name).ask(asked) if asked else {}
     earlier, names = names_in_swarm(live), {}
     for service in services:
         names[service.name] = service.names(declared.get(service.name, ()), earlier.get(service.name, {}))
         if problem := service.splits(names[service.name]):
             raise _refusal(service, *problem)
-        if service.name in entries and (host := notes.unseen.get(service.name)):
-            _refuse_unseen(service, entries[service.name], declared.get(service.name, ()), host)
+        if service.name in by_name and (host := notes.unseen.get(service.name)):
+            _refuse_unseen(service, by_name[service.name], declared.get(service.name, ()), host)
     notes.names |= names
     return names
 
 
-def _refuse_unseen(service: StackService, entry: Entry, declared: Collection[str], host: str) -> None:
+def _refuse_unseen(service: StackService, current: Service, declared: Collection[str], host: str) -> None:
     """Refuse to replace a container whose anonymous volumes could not get their names."""
-    mounts = {absolute(mount.target): mount for mount in mounts_of(entry)}
+    mounts = {absolute(mount.target): mount for mount in current.mounts}
     paths = {*map(absolute, declared), *mounts}
     anonymous = {path for path in paths if path not in mounts or mounts[path].is_anonymous}
     kept = {*service.unnamed(declared), *(path for path, mount in service.mounts.items() if mount.is_plain_volume)}
@@ -104,11 +101,11 @@ def _refusal(service: StackService, why: str, cure: str) -> PlanRefused:
 class _Images:
     """The images of some services, on the hosts of their cluster."""
 
-    def __init__(self, ctx: Context, cluster: str, managers: Managers, entries: Mapping[str, Entry]) -> None:
-        self._ctx, self._cluster, self._managers, self._entries = ctx, cluster, managers, entries
+    def __init__(self, ctx: Context, cluster: str, managers: Managers, by_name: Mapping[str, Service]) -> None:
+        self._ctx, self._cluster, self._managers, self._live = ctx, cluster, managers, by_name
         with managers() as api:
             self._nodes = [node for node in ready_nodes(ctx, cluster, api) if not ctx.fencing.known(node.host)]
-            self._tasks = read_tasks(api, [*map(id_of, entries.values())]) if entries else []
+            self._tasks = api.service_tasks(service.id for service in by_name.values())
         with open_record(ctx, cluster) as record:
             self._pushed = {*map(full_name, record.images())}
 
@@ -121,32 +118,32 @@ class _Images:
 
     def _needs_answer(self, service: StackService) -> bool:
         """Return True if it starts tasks, or if only this deployment can see that its data leaves a path."""
-        entry = self._entries.get(service.name)
-        left = (mount for mount in (mounts_of(entry) if entry else ()) if service.leaves_open(mount.target))
+        current = self._live.get(service.name)
+        left = (mount for mount in (current.mounts if current else ()) if service.leaves_open(mount.target))
         loses_mount = any(mount.source and FROM_IMAGE not in mount.labels for mount in exclusive_mounts(left))
         return service.replicas > 0 or SCHEDULE_LABEL in service.labels or loses_mount
 
     def _image(self, service: StackService) -> str:
         """Return its next image. A service keeps the digest of its image until its file names another image."""
-        entry, written = self._entries.get(service.name), str(service.settings["image"])
-        is_kept = entry and labels_of(entry).get(IMAGE_LABEL) == written and not has_hand_image(entry)
-        return image_of(entry) if entry and is_kept else written
+        current, written = self._live.get(service.name), str(service.settings["image"])
+        is_kept = current and current.labels.get(IMAGE_LABEL) == written and not has_hand_image(current)
+        return current.image if current and is_kept else written
 
     def _may_be_outdated(self, service: StackService) -> bool:
         """Return True if the deployment asks the registry for the tag, which a host may have for an older image."""
-        image, entry = self._image(service), self._entries.get(service.name)
+        image, current = self._image(service), self._live.get(service.name)
         is_ours = BUILT_LABEL in service.labels or full_name(image) in self._pushed
-        return not (is_ours or "@" in image or (entry and image_of(entry) == image))
+        return not (is_ours or "@" in image or (current and current.image == image))
 
-    def _hosts(self, service: StackService) -> list[NodeCandidate]:
+    def _hosts(self, service: StackService) -> list[Node]:
         """Return the nodes, first those that are likely to need the image anyway."""
-        entry = self._entries.get(service.name)
-        used = {task.node for task in self._tasks if entry and task.service == id_of(entry) and task.state == "running"}
+        current = self._live.get(service.name)
+        used = {task.node for task in self._tasks if current and task.service == current.id and task.state == "running"}
         constraints = [*map(read_constraint, service.consumer.constraints)]
 
-        def rank(node: NodeCandidate) -> tuple[bool | str, ...]:
+        def rank(node: Node) -> tuple[bool | str, ...]:
             fits = node.open and all(map(node.meets, constraints))
-            return not fits, node.id not in used, node.role == "manager", node.host
+            return not fits, node.id not in used, node.wanted_role == "manager", node.host
 
         return sorted(self._nodes, key=rank)
 

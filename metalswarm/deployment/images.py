@@ -4,15 +4,9 @@ import re
 from collections.abc import Collection, Iterable
 
 from metalswarm.compose.deployment import Deployment
-from metalswarm.deployment.objects import Entry, labels_of
 from metalswarm.docker.image import full_name
-
-IMAGE_LABEL = "com.docker.stack.image"
-"""Label in which `docker stack deploy` keeps the image as the file names it."""
-
-
-def image_of(entry: Entry) -> str:
-    return str(entry["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"])
+from metalswarm.model.labels import IMAGE_LABEL
+from metalswarm.model.service import Service
 
 
 def is_image(running: str, written: str) -> bool:
@@ -26,10 +20,10 @@ def _short_name(image: str) -> str:
     return re.sub(r"^(index\.)?docker\.io/(library/)?", "", full_name(image))
 
 
-def has_hand_image(entry: Entry) -> bool:
+def has_hand_image(service: Service) -> bool:
     """Return True if a service has got another image since its last deployment."""
-    written = labels_of(entry).get(IMAGE_LABEL)
-    return written is not None and not is_image(image_of(entry), written)
+    written = service.labels.get(IMAGE_LABEL)
+    return written is not None and not is_image(service.image, written)
 
 
 def resolve_rule(stack: Deployment, pushed: Iterable[str]) -> str:

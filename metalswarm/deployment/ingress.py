@@ -9,32 +9,29 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from metalswarm.advice import UP
-from metalswarm.cluster.job import is_job
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.consul.connect import reachable_hosts
 from metalswarm.context import Context
-from metalswarm.deployment.ingress_restart import Restart, is_wanted, ready_nodes, running_tasks, tasks_of
+from metalswarm.deployment.ingress_restart import Restart, running_tasks, tasks_of
 from metalswarm.deployment.manager import services_named
-from metalswarm.deployment.objects import Entry, id_of, name_of, update_status
 from metalswarm.deployment.verify import await_rollbacks
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import Cancelled, MetalError
 from metalswarm.host.connection import connect
+from metalswarm.model.entries import Entry
+from metalswarm.model.service import Service
+from metalswarm.model.service_state import Phase, ServiceState
+from metalswarm.model.task import Task
 from metalswarm.parallel import in_parallel
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.managers import Managers
 from metalswarm.swarm.network.forwarding import Answer, Forwarding, connect_to_ports, read_forwarding
-from metalswarm.swarm.network.port_gaps import Gap, Published, container_of, describe_gaps, find_gaps, ingress_ports
-from metalswarm.swarm.redundancy.observe import minimum_of
+from metalswarm.swarm.network.port_gaps import Gap, Published, describe_gaps, find_gaps
 from metalswarm.swarm.supervision.advice import STAYS_CLOSED, PortProblem
-from metalswarm.swarm.tasks.listing import read_candidates
-from metalswarm.swarm.tasks.service_state import Phase, ServiceState
 from metalswarm.wait import Pending, wait_until
 
 # Time in which Swarm's gossip tells all nodes about a task. A status has less time than an update.
 _GOSSIP_SECONDS, _QUICK_GOSSIP_SECONDS = 60.0, 8.0
-# In these states, tasks come and go, or a replacement would start more tasks of a version that fails.
-_UNSETTLED = ("updating", "paused", "rollback_started", "rollback_paused")
 _UNEXPLAINED = (
     "run `metalswarm doctor`, which examines the hosts and the network between them. The cause is unknown, so "
     "Metalswarm restarts nothing"
@@ -83,12 +80,12 @@ class _Survey:
                 yield name, PortProblem(what, "run `metalswarm doctor`, which examines the hosts", is_warning=True)
 
 
-def port_problems(ctx: Context, cluster: str, api: DockerApi, services: Sequence[Entry]) -> dict[str, PortProblem]:
+def port_problems(ctx: Context, cluster: str, api: DockerApi, services: Sequence[Service]) -> dict[str, PortProblem]:
     """Ask the nodes about the ingress ports of these services. Return the problems by the service's name."""
     return dict(_survey(ctx, cluster, api, services, _QUICK_GOSSIP_SECONDS).problems())
 
 
-def closed_services(ctx: Context, cluster: str, api: DockerApi, services: Sequence[Entry]) -> set[str]:
+def closed_services(ctx: Context, cluster: str, api: DockerApi, services: Sequence[Service]) -> set[str]:
     """Return the names of the services whose ports :func:`open_ports` can correct."""
     return _survey(ctx, cluster, api, services, _QUICK_GOSSIP_SECONDS).locally_wrong
 
@@ -98,7 +95,7 @@ def open_ports(
     cluster: str,
     managers: Managers,
     services: Collection[str],
-    before: Sequence[Entry],
+    before: Sequence[Service],
     named: Collection[str],
     warn: Callable[[str], None],
 ) -> dict[str, ServiceState]:
@@ -107,31 +104,31 @@ def open_ports(
     A service whose restart the preview has not named gets only a warning.
 
     :param services: names of those that the update has deployed and awaited.
-    :param before: the services before the update, as the API lists them.
+    :param before: the services before the update.
     :param named: services whose restart the preview has named, even if the update has not changed them.
     """
-    earlier = {name_of(entry): entry for entry in before}
+    earlier = {service.name: service for service in before}
     with managers() as api:
-        entries = [entry for entry in services_named(api, services) if _is_settled(entry)]
-        changed = [entry for entry in entries if _has_other_ports(earlier.get(name_of(entry), entry), entry)]
+        settled = [service for service in services_named(api, services) if _is_settled(service)]
+        changed = [service for service in settled if _has_other_ports(earlier.get(service.name, service), service)]
         kept = _with_kept_tasks(changed, running_tasks(api, changed) if changed else [])
-    may_restart = {*named, *(name_of(entry) for entry in entries if _was_started(earlier.get(name_of(entry)), entry))}
+    may_restart = {*named, *(service.name for service in settled if _was_started(earlier.get(service.name), service))}
 
     def ask_nodes(settling: Collection[str] = ()) -> _Survey:
         with managers() as api:
             return _survey(ctx, cluster, api, services_named(api, services), _GOSSIP_SECONDS, settling)
 
-    if mixed := {name_of(entry) for entry in entries if ingress_ports(entry) and _had_other_ports(entry)}:
+    if mixed := {service.name for service in settled if _had_other_ports(service)}:
         Restart(ctx, cluster, managers, mixed).await_old_tasks()
     survey = ask_nodes()
     failures: dict[str, ServiceState] = {}
     # After a change of ports, a node may also have lost its rules with its last old task.
-    curable = survey.locally_wrong | (survey.wrong & {*map(name_of, changed)})
+    curable = survey.locally_wrong | (survey.wrong & {service.name for service in changed})
     if replaced := kept | (curable & may_restart):
         failures = Restart(ctx, cluster, managers, replaced).in_turn()
         survey = ask_nodes(replaced)
     # An interruption cannot help a node that only does not hear of the tasks of other nodes.
-    with_minimum = {name_of(entry) for entry in entries if minimum_of(entry)}
+    with_minimum = {service.name for service in settled if service.minimum}
     if stuck := (survey.locally_wrong & replaced) - failures.keys() - with_minimum:
         failures |= Restart(ctx, cluster, managers, stuck).all_at_once()
         survey = ask_nodes(replaced)
@@ -149,7 +146,7 @@ def _survey(
     ctx: Context,
     cluster: str,
     api: DockerApi,
-    services: Sequence[Entry],
+    services: Sequence[Service],
     seconds: float,
     settling: Collection[str] = (),
 ) -> _Survey:
@@ -157,14 +154,13 @@ def _survey(
 
     :param settling: services whose tasks were replaced, although Swarm may still watch that update.
     """
-    published = [entry for entry in services if ingress_ports(entry)]
-    published = [entry for entry in published if _is_settled(entry) or name_of(entry) in settling]
+    published = [service for service in services if service.ingress_targets]
+    published = [service for service in published if _is_settled(service) or service.name in settling]
     if not published:
         return _Survey()
-    ready = ready_nodes(api)
     hosts = reachable_hosts(ctx, ctx.fleet.clusters[cluster].hosts)
-    nodes = {node.host: node.id for node in read_candidates(api) if node.id in ready and node.host in hosts}
-    survey = _Survey([*map(name_of, published)])
+    nodes = {node.host: node.id for node in api.nodes() if node.ready and node.host in hosts}
+    survey = _Survey([service.name for service in published])
     inquiry = _Inquiry(ctx, api, nodes, survey)
 
     def probe() -> bool | Pending:
@@ -189,14 +185,14 @@ class _Inquiry:
     nodes: Mapping[str, str]
     survey: _Survey
 
-    def ask(self, services: Sequence[Entry]) -> None:
+    def ask(self, services: Sequence[Service]) -> None:
         """Ask the nodes that had a gap in the last round, or else all."""
         asked = {gap.host for gaps in self.survey.gaps.values() for gap in gaps} or self.nodes.keys()
         tasks = self._tasks(services)
         # All listeners are read before any connection, so that a task which is still starting explains a refusal.
         read = self._read(asked, tasks)
         listeners = [listener for seen in read.values() for listener in seen.listeners]
-        published = {name_of(entry): Published.of(entry, tasks_of(entry, tasks), listeners) for entry in services}
+        published = {service.name: Published.of(service, tasks_of(service, tasks), listeners) for service in services}
         able = [host for host in read if host in asked and read[host].has_ipvs]
 
         def try_ports(ssh: Ssh, host: str) -> Mapping[str, Answer]:
@@ -210,24 +206,24 @@ class _Inquiry:
         if self.survey.gaps:
             self._doubt_changed(services, tasks)
 
-    def _tasks(self, services: Sequence[Entry]) -> list[Entry]:
-        return [*filter(is_wanted, running_tasks(self.api, services))]
+    def _tasks(self, services: Sequence[Service]) -> list[Task]:
+        return [task for task in running_tasks(self.api, services) if task.is_serving]
 
-    def _read(self, asked: Collection[str], tasks: Sequence[Entry]) -> dict[str, Forwarding]:
+    def _read(self, asked: Collection[str], tasks: Sequence[Task]) -> dict[str, Forwarding]:
         """Read the asked hosts, and the hosts of the tasks."""
         containers = {
-            host: [container_of(task) for task in tasks if task["NodeID"] == node] for host, node in self.nodes.items()
+            host: [task.container_id for task in tasks if task.node == node] for host, node in self.nodes.items()
         }
         hosts = sorted(host for host in self.nodes.keys() - self.survey.unread if host in asked or containers[host])
         read = self._on_hosts(lambda ssh, host: read_forwarding(ssh, containers[host]), hosts)
         self.survey.without_ipvs = sorted({*self.survey.without_ipvs, *(h for h in read if not read[h].has_ipvs)})
         return read
 
-    def _doubt_changed(self, services: Sequence[Entry], tasks: Sequence[Entry]) -> None:
+    def _doubt_changed(self, services: Sequence[Service], tasks: Sequence[Task]) -> None:
         """Treat the gaps of a service as unexplained if one of its tasks has ended or started during the round."""
-        before, now = ({(task["ServiceID"], id_of(task)) for task in some} for some in (tasks, self._tasks(services)))
+        before, now = ({(task.service, task.id) for task in some} for some in (tasks, self._tasks(services)))
         changed = {service for service, _ in before ^ now}
-        for name in self.survey.gaps.keys() & {name_of(entry) for entry in services if id_of(entry) in changed}:
+        for name in self.survey.gaps.keys() & {service.name for service in services if service.id in changed}:
             self.survey.gaps[name] = [replace(gap, is_explained=False) for gap in self.survey.gaps[name]]
 
     def _on_hosts[T](self, question: Callable[[Ssh, str], T], hosts: Sequence[str]) -> dict[str, T]:
@@ -243,39 +239,39 @@ class _Inquiry:
         return {host: answer for host, answer in in_parallel(ask, hosts).items() if answer is not None}
 
 
-def _with_kept_tasks(services: Sequence[Entry], tasks: Sequence[Entry]) -> set[str]:
+def _with_kept_tasks(services: Sequence[Service], tasks: Sequence[Task]) -> set[str]:
     """Return the services with a task that has outlived a change of ports, in either mode.
 
     Swarm overlooks new ports if the placement differs too, and the task's node still fits. The second deployment of
     a service is such a case, because it drops the image's platforms. Source: swarmkit, IsTaskDirty.
     """
     return {
-        name_of(service)
+        service.name
         for service in services
         for task in tasks_of(service, tasks)
-        if is_wanted(task) and _placement(task["Spec"]) != _placement(service["Spec"]["TaskTemplate"])
+        if task.is_serving and _placement(task.template) != _placement(service.template)
     }
 
 
-def _was_started(before: Entry | None, now: Entry) -> bool:
+def _was_started(before: Service | None, now: Service) -> bool:
     """Return True if this update has started the tasks of a service, or has changed its ports."""
-    if before is None or id_of(before) != id_of(now) or _has_other_ports(before, now):
+    if before is None or before.id != now.id or _has_other_ports(before, now):
         return True
-    return update_status(now).get("StartedAt") not in (None, update_status(before).get("StartedAt"))
+    return now.update_started not in ("", before.update_started)
 
 
-def _had_other_ports(service: Entry) -> bool:
-    """Return True if Swarm's last update or rollback of a service has changed its ports."""
-    return "PreviousSpec" in service and _has_other_ports({"Spec": service["PreviousSpec"]}, service)
+def _had_other_ports(service: Service) -> bool:
+    """Return True if Swarm's last update or rollback of a service has changed its ports, and it has ingress ports."""
+    return bool(service.ingress_targets) and _has_other_ports(service.previous or service, service)
 
 
-def _has_other_ports(before: Entry, now: Entry) -> bool:
-    was, will = ((service["Spec"].get("EndpointSpec") or {}).get("Ports") or [] for service in (before, now))
-    return was != will
+def _has_other_ports(before: Service, now: Service) -> bool:
+    return before.port_specs != now.port_specs
 
 
-def _is_settled(service: Entry) -> bool:
-    return not is_job(service) and update_status(service).get("State") not in _UNSETTLED
+def _is_settled(service: Service) -> bool:
+    """Return False while tasks come and go, or if a replacement would start more tasks of a version that fails."""
+    return not (service.is_job or service.is_updating or service.is_paused)
 
 
 def _placement(template: Entry) -> Entry:

@@ -1,7 +1,8 @@
-"""The services that Docker gets for the jobs of a Compose file. See :mod:`metalswarm.cluster.job`. No I/O."""
+"""The services that Docker gets for the jobs of a Compose file. See `Service.swarm_mode`. No I/O."""
 
-from metalswarm.cluster.job import JOB_LABEL
-from metalswarm.deployment.objects import Entry
+from metalswarm.compose.syntax.service import declared_service
+from metalswarm.model.entries import Entry
+from metalswarm.model.labels import JOB_LABEL
 
 # Swarm takes the end of a new task for a failed update, also if that task has succeeded.
 _UPDATE = {"parallelism": 0, "order": "stop-first", "failure_action": "continue", "monitor": "1s"}
@@ -12,10 +13,9 @@ def with_jobs_as_services(document: Entry) -> Entry:
 
 
 def _as_service(service: Entry) -> Entry:
-    deploy = service.get("deploy") or {}
-    mode, is_job, _ = str(deploy.get("mode")).partition("-job")
-    if not is_job:
+    if not (job := declared_service("", service)).is_job:
         return service
+    deploy, mode = service["deploy"], "global" if job.is_per_node else "replicated"
     policy = dict(deploy.get("restart_policy") or {})
     if policy.get("condition") != "none":
         policy["condition"] = "on-failure"

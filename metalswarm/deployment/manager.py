@@ -1,14 +1,13 @@
 """Changes of services through a manager, repeated while the managers elect a leader."""
 
 from collections.abc import Callable, Collection
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import count
 
 from metalswarm.compose.deployment import Deployment
 from metalswarm.context import Context
 from metalswarm.deployment.command import deploy_on
-from metalswarm.deployment.images import IMAGE_LABEL, has_hand_image, image_of, needed_registries
-from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of
+from metalswarm.deployment.images import has_hand_image, needed_registries
 from metalswarm.deployment.plan import (
     newest_managers,
 )
@@ -16,6 +15,8 @@ from metalswarm.deployment.verify import await_rollbacks
 from metalswarm.docker.api import PASSING_ERRORS, DockerApi, EngineRefused, EngineSilent
 from metalswarm.errors import HostError
 from metalswarm.host.connection import connect
+from metalswarm.model.labels import IMAGE_LABEL
+from metalswarm.model.service import Service
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.managers import Managers
 from metalswarm.swarm.tasks.jobs import successor_of
@@ -89,21 +90,21 @@ def deploy_stack(ctx: Context, cluster: str, managers: Managers, stack: Deployme
 
 
 def update_service(
-    ctx: Context, managers: Managers, service: str, edit: Callable[[Entry], Entry | None], *, rollback: bool = False
+    ctx: Context, managers: Managers, service: str, edit: Callable[[Service], Service | None], *, rollback: bool = False
 ) -> None:
     """Change a service, if it still exists.
 
     :param service: its name or ID.
-    :param edit: gets the service as the API lists it, and returns its new spec, or None for no change.
+    :param edit: returns the changed service, or None for no change.
     :param rollback: return to the previous spec instead of the new one.
     """
 
     def probe() -> bool | Pending:
         with managers() as api:
-            if (entry := api.service(service)) is None or (spec := edit(entry)) is None:
+            if (current := api.service(service)) is None or (edited := edit(current)) is None:
                 return True
             try:
-                api.service_update(id_of(entry), int(entry["Version"]["Index"]), spec, rollback=rollback)
+                api.service_update(edited, rollback=rollback)
             except EngineRefused as error:
                 if error.is_outdated:
                     return Pending("another change of the service is under way")
@@ -119,29 +120,34 @@ def update_service(
     )
 
 
+def write_spec(ctx: Context, managers: Managers, service: Service) -> None:
+    """Give the service of this name this spec, whatever has changed since it was read."""
+    update_service(ctx, managers, service.name, lambda current: replace(current, spec=service.spec))
+
+
 def roll_back(ctx: Context, managers: Managers, service: str) -> None:
     """Let Swarm return a service to its version before the last deployment, and wait for that."""
 
-    def unless_begun(entry: Entry) -> Entry | None:
+    def unless_begun(current: Service) -> Service | None:
         """Swarm forgets the previous spec when a rollback begins."""
-        return entry["Spec"] if entry.get("PreviousSpec") else None
+        return current if current.previous else None
 
     update_service(ctx, managers, service, unless_begun, rollback=True)
     await_rollbacks(ctx, managers, [service])
 
 
-def renew_job(ctx: Context, managers: Managers, job: Entry) -> None:
+def renew_job(ctx: Context, managers: Managers, job: Service) -> None:
     """Replace a job with one that has no tasks, so that its next deployment runs it, and only once."""
 
     def probe() -> bool:
         with managers() as api:
-            api.service_remove(id_of(job))
-            if api.service(name_of(job)) is None:
-                api.service_create(successor_of(job["Spec"]), None)
+            api.service_remove(job.id)
+            if api.service(job.name) is None:
+                api.service_create(successor_of(job).spec, None)
         return True
 
     wait_until(
-        f"a manager accepts the next run of job {name_of(job)}",
+        f"a manager accepts the next run of job {job.name}",
         probe,
         deadline=ctx.run.deadline(ctx.fleet.deadlines.swarm),
         next_step="run `pulumi up` again, which continues",
@@ -149,19 +155,16 @@ def renew_job(ctx: Context, managers: Managers, job: Entry) -> None:
     )
 
 
-def forget_hand_image(ctx: Context, managers: Managers, entry: Entry, wanted: str) -> None:
+def forget_hand_image(ctx: Context, managers: Managers, service: Service, wanted: str) -> None:
     """Make the next deployment replace an image that was set by hand.
 
     `docker stack deploy` keeps a service's image as long as a label of the service names that of the file.
     """
-    if not has_hand_image(entry) or labels_of(entry)[IMAGE_LABEL] != wanted:
+    if not has_hand_image(service) or service.labels[IMAGE_LABEL] != wanted:
         return
 
-    def relabelled(current: Entry) -> Entry:
-        return {**current["Spec"], "Labels": {**labels_of(current), IMAGE_LABEL: image_of(current)}}
-
-    update_service(ctx, managers, name_of(entry), relabelled)
+    update_service(ctx, managers, service.name, lambda current: current.with_labels({IMAGE_LABEL: current.image}))
 
 
-def services_named(api: DockerApi, names: Collection[str]) -> list[Entry]:
-    return [entry for entry in api.services() if name_of(entry) in names]
+def services_named(api: DockerApi, names: Collection[str]) -> list[Service]:
+    return [service for service in api.services() if service.name in names]

@@ -1,21 +1,22 @@
 """The guard before the release of a service with a minimum of healthy replicas. Swarm's updates do not know it."""
 
-from collections.abc import Iterator, Mapping, Sequence, Set
-from dataclasses import replace
+from collections.abc import Iterator, Sequence, Set
 
 from metalswarm.compose.deployment import Deployment
-from metalswarm.compose.services.min_replicas import MIN_REPLICAS, minimums_in
+from metalswarm.compose.services.min_replicas import minimums_in
+from metalswarm.compose.syntax.service import declared_service
 from metalswarm.context import Context
 from metalswarm.deployment.drift import is_as_recorded
 from metalswarm.deployment.manager import services_named
-from metalswarm.deployment.objects import Entry, id_of, name_of
 from metalswarm.deployment.paused import has_version
 from metalswarm.deployment.plan import Refusal, StackPlan
 from metalswarm.deployment.record import Scope
-from metalswarm.deployment.restore import container_of
 from metalswarm.errors import ClusterError
+from metalswarm.model.labels import MIN_REPLICAS
+from metalswarm.model.replicas import Health
+from metalswarm.model.service import Service
+from metalswarm.model.snapshot import Snapshot
 from metalswarm.swarm.health.patience import with_longer_wait
-from metalswarm.swarm.health.state import Health
 from metalswarm.swarm.health.tasks import TaskHealth
 from metalswarm.swarm.managers import Managers
 from metalswarm.swarm.redundancy.count import MAY_WORK, Redundancy
@@ -29,8 +30,6 @@ from metalswarm.swarm.redundancy.guard import (
 )
 from metalswarm.swarm.redundancy.observe import count_replicas
 from metalswarm.swarm.supervision.arrivals import arriving_hosts
-from metalswarm.swarm.tasks.listing import read_candidates, task_of
-from metalswarm.swarm.tasks.placement import NodeCandidate, Service, fits
 
 
 def recreated_with_minimum(plan: StackPlan) -> Iterator[Refusal]:
@@ -90,42 +89,37 @@ class ReleaseGuard:
         if not self._minimums:
             return []
         with self._managers() as api:
-            entries = {name_of(entry): entry for entry in services_named(api, self._minimums)}
-            tasks = api.service_tasks([*map(id_of, entries.values())])
-            nodes = read_candidates(api)
+            swarm = api.snapshot(services_named(api, self._minimums))
         # Only the label in the file counts, so that one edit can lower it and release the service.
-        counts = count_replicas(self._ctx, self._minimums, entries.values(), [*map(task_of, tasks)], nodes)
-        return [count for count in counts if self._falls_short(count, entries[count.service.name], tasks, nodes)]
+        return [count for count in count_replicas(self._ctx, self._minimums, swarm) if self._falls_short(count, swarm)]
 
-    def _falls_short(
-        self, count: Redundancy, entry: Entry, tasks: Sequence[Entry], nodes: Sequence[NodeCandidate]
-    ) -> bool:
+    def _falls_short(self, count: Redundancy, swarm: Snapshot) -> bool:
         """New constraints and a lower number of replicas stop their tasks at once. Other changes stop one at a time."""
-        deploy, hosts = self._wanted[name_of(entry)]["deploy"], {node.id: node.host for node in nodes}
-        wanted = replace(count.service, constraints=tuple((deploy.get("placement") or {}).get("constraints") or ()))
-        working = count.hosts(*MAY_WORK)
-        staying = working & {node.host for node in nodes if fits(wanted, node)}
+        service = count.service
+        wanted = declared_service(service.name, self._wanted[service.name])
+        placed, working = service.with_constraints(wanted.constraints), count.hosts(*MAY_WORK)
+        staying = working & {node.host for node in swarm.nodes if placed.fits(node)}
         healthy = staying & count.hosts(Health.HEALTHY)
-        running = (task for task in _current(entry, tasks) if task["Status"]["State"] == "running")
-        called_running = {hosts.get(task["NodeID"], "") for task in running}
-        kept = _kept_after_scaling(count.service, int(deploy.get("replicas") or 0), healthy, called_running)
-        restarts = bool(staying & self._replaced(entry, tasks, hosts))
+        serving = (task for task in swarm.tasks_of(service.name) if task.is_serving)
+        called_running = {swarm.node_hosts.get(task.node, "") for task in serving}
+        kept = _kept_after_scaling(service, wanted.scale, healthy, called_running)
+        restarts = bool(staying & self._replaced(service, swarm))
         stops_a_replica = restarts or staying != working or kept < len(healthy)
         return stops_a_replica and kept - int(restarts) < count.minimum
 
-    def _replaced(self, entry: Entry, tasks: Sequence[Entry], hosts: Mapping[str, str]) -> set[str]:
+    def _replaced(self, service: Service, swarm: Snapshot) -> set[str]:
         """Return the hosts whose task is not known to have the wanted version, as it has after a failed release."""
-        kept = [*map(container_of, self._wanted_specs(entry))]
-        outdated = (task for task in _current(entry, tasks) if task["Spec"]["ContainerSpec"] not in kept)
-        return {hosts.get(task.get("NodeID", ""), "") for task in outdated}
+        kept = [version.container for version in self._wanted_versions(service)]
+        current = (task for task in swarm.tasks_of(service.name) if task.wanted == "running")
+        return {swarm.node_hosts.get(task.node, "") for task in current if task.container not in kept}
 
-    def _wanted_specs(self, entry: Entry) -> list[Entry]:
+    def _wanted_versions(self, service: Service) -> list[Service]:
         """Return the service's present or previous settings, if they have the containers that its file asks for."""
-        name, scope = name_of(entry), self._scope
-        specs = [entry[key] for key in ("Spec", "PreviousSpec") if key in entry]
-        wanted = [spec for spec in specs if has_version({"Spec": spec}, self._wanted[name])]
-        if is_as_recorded(entry, scope.recorded.get(name, ""), self._ctx.credentials.seed()):
-            return wanted if name in scope.restarts else specs[:1]
+        name, scope = service.name, self._scope
+        versions = filter(None, (service, service.previous))
+        wanted = [version for version in versions if has_version(version, self._wanted[name])]
+        if is_as_recorded(service, scope.recorded.get(name, ""), self._ctx.credentials.seed()):
+            return wanted if name in scope.restarts else [service]
         # A change by hand keeps the version label, so the label says nothing if both have it.
         return wanted if len(wanted) == 1 else []
 
@@ -139,10 +133,6 @@ def _kept_after_scaling(service: Service, replicas: int, healthy: Set[str], call
     if replicas >= (service.replicas or 0):
         return len(healthy)
     return min(len(healthy), replicas - len(called_running - healthy))
-
-
-def _current(entry: Entry, tasks: Sequence[Entry]) -> list[Entry]:
-    return [task for task in tasks if task["ServiceID"] == id_of(entry) and task["DesiredState"] == "running"]
 
 
 def _cure(count: Redundancy) -> str:

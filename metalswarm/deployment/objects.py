@@ -1,4 +1,4 @@
-"""Fields of services, networks, secrets and configs, as the API of a manager lists them."""
+"""Fields of networks, secrets and configs, as the API of a manager lists them."""
 
 import hashlib
 import ipaddress
@@ -6,12 +6,8 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-from metalswarm.compose.services.volumes import Mount
-
-Entry = Mapping[str, Any]
-
-DEFINITION = "metalswarm.definition"
-"""Label of a network with the digest of what Docker cannot change in it."""
+from metalswarm.model.entries import Entry
+from metalswarm.model.labels import DEFINITION
 
 # The engine adds this option to every overlay network.
 _VXLAN_IDS = "com.docker.network.driver.overlay.vxlanid_list"
@@ -31,45 +27,6 @@ def labels_of(entry: Entry) -> Mapping[str, str]:
 
 def with_labels(entry: Entry, labels: Mapping[str, str]) -> dict[str, Any]:
     return {**entry, "labels": {**(entry.get("labels") or {}), **labels}}
-
-
-def networks_of(service: Entry) -> set[str]:
-    """Return the IDs of a service's networks."""
-    template = service["Spec"]["TaskTemplate"]
-    return {str(one["Target"]) for one in template.get("Networks") or service["Spec"].get("Networks") or ()}
-
-
-def mounts_of(service: Entry) -> list[Mount]:
-    container = service["Spec"]["TaskTemplate"].get("ContainerSpec") or {}
-    return [_mount(given) for given in container.get("Mounts") or ()]
-
-
-def _mount(given: Mapping[str, Any]) -> Mount:
-    volume = given.get("VolumeOptions") or {}
-    driver = volume.get("DriverConfig") or {}
-    return Mount(
-        given.get("Type") or "bind",
-        given.get("Source") or "",
-        given.get("Target") or "",
-        bool(given.get("ReadOnly")),
-        driver.get("Name") or "local",
-        driver.get("Options") or {},
-        volume.get("Labels") or {},
-    )
-
-
-def written_by(service: Entry) -> set[str]:
-    """Return the volumes that a service can write to."""
-    return {mount.source for mount in mounts_of(service) if mount.kind == "volume" and not mount.read_only}
-
-
-def ports_of(service: Entry, mode: str = "ingress") -> frozenset[tuple[int, str]]:
-    ports = (service["Spec"].get("EndpointSpec") or {}).get("Ports") or ()
-    return frozenset(
-        (int(port["PublishedPort"]), port.get("Protocol", "tcp"))
-        for port in ports
-        if port.get("PublishedPort") and port.get("PublishMode", "ingress") == mode
-    )
 
 
 def subnets_in(entry: Entry) -> list[str]:
@@ -112,7 +69,3 @@ def is_defined_by(network: Entry, entry: Entry) -> bool:
         and options == (entry.get("driver_opts") or {})
         and {*subnets_in(entry)} <= subnets
     )
-
-
-def update_status(service: Entry) -> Mapping[str, str]:
-    return service.get("UpdateStatus") or {}

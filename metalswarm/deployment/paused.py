@@ -10,15 +10,17 @@ from dataclasses import replace
 from metalswarm.compose.deployment import Deployment
 from metalswarm.compose.digest import digest_with
 from metalswarm.context import Context
-from metalswarm.deployment.drift import VERSION_LABEL
-from metalswarm.deployment.images import IMAGE_LABEL, has_hand_image
-from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of, with_labels
+from metalswarm.deployment.images import has_hand_image
+from metalswarm.deployment.manager import services_named
+from metalswarm.deployment.objects import with_labels
 from metalswarm.docker.api import PASSING_ERRORS
 from metalswarm.errors import ClusterError
+from metalswarm.model.entries import Entry
+from metalswarm.model.labels import IMAGE_LABEL, VERSION_LABEL
+from metalswarm.model.service import Service
+from metalswarm.model.service_state import Phase, ServiceState, examine_service, spared_tasks
 from metalswarm.swarm.managers import Managers
 from metalswarm.swarm.supervision.services import diagnose
-from metalswarm.swarm.tasks.listing import group_tasks, read_candidates
-from metalswarm.swarm.tasks.service_state import Phase, ServiceState, examine_service, spared_tasks
 from metalswarm.wait import Pending, wait_until
 
 # A change of these keys of `deploy` starts the same tasks.
@@ -51,10 +53,10 @@ def version_of(wanted: Entry) -> str:
     return str(wanted["deploy"]["labels"][VERSION_LABEL])
 
 
-def has_version(entry: Entry, wanted: Entry) -> bool:
+def has_version(service: Service, wanted: Entry) -> bool:
     """Return True if a service has the version of its file. Of a service without the label, only the image is known."""
-    labels = labels_of(entry)
-    if has_hand_image(entry):
+    labels = service.labels
+    if has_hand_image(service):
         return False
     if VERSION_LABEL not in labels:
         return bool(labels.get(IMAGE_LABEL) == wanted["image"])
@@ -64,16 +66,11 @@ def has_version(entry: Entry, wanted: Entry) -> bool:
 def find_paused(managers: Managers, wanted: Mapping[str, Entry]) -> set[str]:
     """Return the services whose update to the wanted version is paused, while old tasks still work."""
     with managers() as api:
-        entries = [
-            entry
-            for entry in api.services()
-            if name_of(entry) in wanted and (entry.get("UpdateStatus") or {}).get("State") == "paused"
-        ]
-        entries = [entry for entry in entries if has_version(entry, wanted[name_of(entry)])]
-        if not entries:
+        stopped = (service for service in services_named(api, wanted) if service.update_state == "paused")
+        if not (paused := [service for service in stopped if has_version(service, wanted[service.name])]):
             return set()
-        tasks, nodes = group_tasks(api, [*map(id_of, entries)]), read_candidates(api)
-    return {name_of(entry) for entry in entries if spared_tasks(entry, tasks.get(id_of(entry), ()), nodes)}
+        swarm = api.snapshot(paused)
+    return {service.name for service in paused if spared_tasks(service, swarm.tasks_of(service.name), swarm.nodes)}
 
 
 def await_recovery(
@@ -86,15 +83,14 @@ def await_recovery(
     def probe() -> bool | Pending:
         now = ctx.run.clock()
         with managers() as api:
-            entries = [entry for entry in api.services() if name_of(entry) in failing]
-            tasks, nodes = group_tasks(api, [*map(id_of, entries)]) if entries else {}, read_candidates(api)
-        failing.intersection_update(map(name_of, entries))
-        for entry in entries:
-            own = tasks.get(id_of(entry), ())
-            if examine_service({**entry, "UpdateStatus": {}}, own, nodes).phase is Phase.RUNS:
-                running = frozenset(task.id for task in own if task.state == task.wanted == "running")
-                if now - complete_since.setdefault((name_of(entry), running), now) >= _PROOF_SECONDS:
-                    failing.discard(name_of(entry))
+            swarm = api.snapshot(services_named(api, failing))
+        failing.intersection_update(swarm.by_name)
+        for service in swarm.services:
+            own, resumed = swarm.tasks_of(service.name), replace(service, update_state="", update_started="")
+            if examine_service(resumed, own, swarm.nodes).phase is Phase.RUNS:
+                running = frozenset(task.id for task in own if task.is_serving)
+                if now - complete_since.setdefault((service.name, running), now) >= _PROOF_SECONDS:
+                    failing.discard(service.name)
         return (
             Pending.awaiting(f"{min(failing)} (its paused update resumes if its new task works)") if failing else True
         )
@@ -116,6 +112,5 @@ def diagnosed(ctx: Context, cluster: str, managers: Managers, services: Collecti
     if not services:
         return {}
     with managers() as api:
-        entries = [entry for entry in api.services() if name_of(entry) in services]
-        states = {name_of(entry): diagnose(ctx, cluster, api, entry)[0] for entry in entries}
+        states = {service.name: diagnose(ctx, cluster, api, service)[0] for service in services_named(api, services)}
     return {name: replace(state, phase=Phase.FAILS) for name, state in states.items()}

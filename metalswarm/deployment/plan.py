@@ -8,29 +8,26 @@ from functools import cached_property
 from graphlib import CycleError, TopologicalSorter
 
 from metalswarm.advice import on_host
-from metalswarm.cluster.job import mode_of
 from metalswarm.compose.deployment import Deployment
 from metalswarm.compose.services.volumes import consumers_in
 from metalswarm.compose.syntax.objects import networks_in, object_name
+from metalswarm.compose.syntax.service import declared_services
 from metalswarm.deployment.objects import (
-    DEFINITION,
-    Entry,
     definition_of,
     id_of,
     is_defined_by,
     is_overlay,
     labels_of,
     name_of,
-    networks_of,
     overlap,
-    ports_of,
     subnet_configs,
     subnets_in,
     with_labels,
-    written_by,
 )
-from metalswarm.settings.spec import HOST_LABEL
-from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
+from metalswarm.model.entries import Entry
+from metalswarm.model.labels import DEFINITION, NAMESPACE, OWNER_LABEL
+from metalswarm.model.node import Node
+from metalswarm.model.service import Service
 
 # These exist on every host, and services can use them.
 _BUILT_IN = ("host", "bridge", "none")
@@ -41,7 +38,7 @@ _KINDS = ("networks", "secrets", "configs")
 class Contents:
     """Objects of a swarm, as the API lists them."""
 
-    services: Sequence[Entry] = ()
+    services: Sequence[Service] = ()
     networks: Sequence[Entry] = ()
     secrets: Sequence[Entry] = ()
     configs: Sequence[Entry] = ()
@@ -89,52 +86,18 @@ def plan_stacks(
     return _Plan(wanted, seen, owner, manager, deployed).whole()
 
 
-@dataclass(frozen=True)
-class _Wanted:
-    """A service that the settings ask for."""
-
-    stack: str
-    settings: Entry
-
-    @property
-    def mode(self) -> str:
-        """Key of the mode in the API."""
-        mode = (self.settings.get("deploy") or {}).get("mode") or "replicated"
-        return str(mode).title().replace("-", "")
-
-    @property
-    def ports(self) -> frozenset[tuple[int, str]]:
-        """Ports that the whole swarm publishes."""
-        return self._ports("ingress")
-
-    @property
-    def host_ports(self) -> frozenset[tuple[int, str]]:
-        """Ports that only the hosts of its tasks publish."""
-        return self._ports("host")
-
-    def _ports(self, mode: str) -> frozenset[tuple[int, str]]:
-        given = self.settings.get("ports") or ()
-        return frozenset(
-            (int(port["published"]), port.get("protocol") or "tcp")
-            for port in given
-            if port.get("published") and port.get("mode", "ingress") == mode
-        )
-
-
 class _Ownership:
     """Decides which objects belong to the settings."""
 
     def __init__(self, stacks: Sequence[str], seen: Contents, owner: str) -> None:
         self._owner = owner
-        everything = (*seen.services, *seen.networks, *seen.secrets, *seen.configs)
+        labels = [service.labels for service in seen.services]
+        labels += map(labels_of, (*seen.networks, *seen.secrets, *seen.configs))
         # A removed stack is found by its labels, also after a run that was killed before the state was written.
-        made = {
-            labels_of(entry).get(NAMESPACE, "") for entry in everything if labels_of(entry).get(OWNER_LABEL) == owner
-        }
+        made = {own.get(NAMESPACE, "") for own in labels if own.get(OWNER_LABEL) == owner}
         self._stacks = {*stacks, *made} - {""}
 
-    def has(self, entry: Entry) -> bool:
-        labels = labels_of(entry)
+    def has(self, labels: Mapping[str, str]) -> bool:
         return labels.get(OWNER_LABEL, self._owner) == self._owner and (
             OWNER_LABEL in labels or labels.get(NAMESPACE, "") in self._stacks
         )
@@ -148,9 +111,7 @@ class _Plan:
         self._manager, self._deployed = manager, deployed
         self._own = _Ownership([one.name for one in wanted], seen, owner)
         self._services = {
-            f"{stack.name}_{name}": _Wanted(stack.name, settings)
-            for stack in wanted
-            for name, settings in (stack.document.get("services") or {}).items()
+            service.name: service for stack in wanted for service in declared_services(stack.name, stack.document)
         }
         consumers = (one for stack in wanted for one in consumers_in(stack.name, stack.document))
         self._written = {volume for one in consumers for volume in one.written}
@@ -179,20 +140,20 @@ class _Plan:
             networks=self._remade,
             stacks=tuple(self._labelled(stacks[name]) for name in order),
             kept=tuple(
-                name_of(service)
+                service.name
                 for service in self._seen.services
-                if self._own.has(service) and not self._has_deployed(service)
+                if self._own.has(service.labels) and not self._has_deployed(service)
             ),
         )
 
-    def _has_deployed(self, service: Entry) -> bool:
+    def _has_deployed(self, service: Service) -> bool:
         """Return True for a service of these settings, and for one that a file takes over."""
-        labels = labels_of(service)
+        labels = service.labels
         if OWNER_LABEL in labels:
             return bool(labels[OWNER_LABEL] == self._owner)
-        if wanted := self._services.get(name_of(service)):
+        if wanted := self._services.get(service.name):
             return labels.get(NAMESPACE) == wanted.stack
-        return NAMESPACE in labels and name_of(service) in self._deployed
+        return NAMESPACE in labels and service.name in self._deployed
 
     @cached_property
     def _others(self) -> dict[str, list[str]]:
@@ -200,7 +161,7 @@ class _Plan:
         found: dict[str, list[str]] = {}
         names = {stack.name for stack in self._wanted}
         for service in self._seen.services:
-            labels, name = labels_of(service), name_of(service)
+            labels, name = service.labels, service.name
             is_known = OWNER_LABEL in labels or name in self._services or name in self._deployed
             if labels.get(NAMESPACE) in names and not is_known:
                 found.setdefault(labels[NAMESPACE], []).append(name)
@@ -224,13 +185,13 @@ class _Plan:
         """Describe objects that are in the way, and that these settings have not made."""
         where = "which this configuration has not created"
         for service in self._seen.services:
-            name = name_of(service)
+            name = service.name
             if self._has_deployed(service) or any(name in names for names in self._others.values()):
                 continue
             if name in self._services:
                 remove = self._docker("service", "rm", name)
                 yield Refusal(f"service {name} exists, {where}", f"run {remove}, which ends that service")
-            for volume in sorted(written_by(service) & self._written) if self._own.has(service) else ():
+            for volume in sorted(service.written_volumes & self._written) if self._own.has(service.labels) else ():
                 yield Refusal(
                     f"volume {volume} is still written by service {name}, which is left from a removed Docker stack",
                     f"run {self._docker('service', 'rm', name)}, which ends that service",
@@ -242,7 +203,7 @@ class _Plan:
                         f"port {port} of service {user} is in use by service {name}, {where}",
                         f"change the published port {port} in the Compose file; or end {name} with {remove}",
                     )
-            for id_ in sorted(networks_of(service) & self._remade.keys()):
+            for id_ in sorted(service.networks & self._remade.keys()):
                 old = self._remade[id_]
                 part = self._docker("service", "update", "--network-rm", old, name)
                 yield Refusal(
@@ -250,8 +211,8 @@ class _Plan:
                     f"run {part}, which restarts {name} without this network",
                 )
         for network in self._seen.networks:
-            name = name_of(network)
-            if network.get("Scope", "swarm") == "swarm" and name in self._networks and not self._own.has(network):
+            name, is_own = name_of(network), self._own.has(labels_of(network))
+            if network.get("Scope", "swarm") == "swarm" and name in self._networks and not is_own:
                 yield Refusal(
                     f"network {name} exists, {where}",
                     f"run {self._docker('network', 'rm', name)}; or use it, with `external: true` in the Compose file",
@@ -317,7 +278,7 @@ class _Plan:
         subnets = [subnet for _, entry in self._networks.values() for subnet in subnets_in(entry)]
         for network in self._seen.networks:
             name = name_of(network)
-            if not self._own.has(network) or network.get("Scope", "swarm") != "swarm":
+            if not self._own.has(labels_of(network)) or network.get("Scope", "swarm") != "swarm":
                 continue
             stack, entry = self._networks.get(name, ("", {}))
             given = labels_of(network).get(NAMESPACE, stack)
@@ -335,29 +296,29 @@ class _Plan:
         """Services that nobody wants any more, or that Docker cannot change."""
         found = {}
         for service in filter(self._has_deployed, self._seen.services):
-            wanted = self._services.get(name_of(service))
+            wanted = self._services.get(service.name)
             if (
                 wanted is None
-                or labels_of(service).get(NAMESPACE) != wanted.stack
-                or wanted.mode != mode_of(service["Spec"])
-                or self._remade.keys() & networks_of(service)
+                or service.stack != wanted.stack
+                or wanted.mode != service.mode
+                or self._remade.keys() & service.networks
             ):
-                found[str(service["ID"])] = name_of(service)
+                found[service.id] = service.name
         return found
 
     def _released(self) -> Iterator[tuple[str, frozenset[tuple[int, str]]]]:
         for service in self._seen.services:
-            name = name_of(service)
-            if service["ID"] in self._removed or name not in self._services:
+            name = service.name
+            if service.id in self._removed or name not in self._services:
                 continue
             own, taken = self._services[name], set[tuple[int, str]]()
             for other in (other for user, other in self._services.items() if user != name):
                 taken |= _clashes(service, other)
                 # Within a stack, a task waits for a port in host mode. It does not wait for another stack's release.
                 if other.stack != own.stack:
-                    taken |= ports_of(service, "host") & other.host_ports
-            if ports := taken - own.ports - (own.host_ports - ports_of(service)):
-                yield str(service["ID"]), frozenset(ports)
+                    taken |= service.host_ports & other.host_ports
+            if ports := taken - own.ingress_ports - (own.host_ports - service.ingress_ports):
+                yield service.id, frozenset(ports)
 
     def _labelled(self, stack: Deployment) -> Deployment:
         """Add the owner's label to all objects, and use networks that exist without a stack."""
@@ -370,7 +331,9 @@ class _Plan:
         adopted = {
             name_of(network)
             for network in self._seen.networks
-            if self._own.has(network) and NAMESPACE not in labels_of(network) and network["Id"] not in self._remade
+            if self._own.has(labels_of(network))
+            and NAMESPACE not in labels_of(network)
+            and network["Id"] not in self._remade
         }
         networks: dict[str, Entry] = {}
         for name, entry in networks_in(stack.document).items():
@@ -416,16 +379,13 @@ def find_leftovers(wanted: Sequence[Deployment], seen: Contents, owner: str) -> 
     }
     used: set[str] = set()
     for service in seen.services:
-        container = service["Spec"]["TaskTemplate"].get("ContainerSpec") or {}
-        used |= {str(one["SecretID"]) for one in container.get("Secrets") or ()}
-        used |= {str(one["ConfigID"]) for one in container.get("Configs") or ()}
-        used |= networks_of(service)
+        used |= service.input_ids | service.networks
 
     def left(kind: str) -> dict[str, str]:
         return {
             id_of(entry): name_of(entry)
             for entry in getattr(seen, kind)
-            if own.has(entry)
+            if own.has(labels_of(entry))
             and (kind == "networks" or OWNER_LABEL in labels_of(entry))
             and (kind, name_of(entry)) not in kept
             and id_of(entry) not in used
@@ -435,19 +395,10 @@ def find_leftovers(wanted: Sequence[Deployment], seen: Contents, owner: str) -> 
     return Leftovers(left("networks"), left("secrets"), left("configs"))
 
 
-def newest_managers(nodes: Sequence[Entry]) -> list[tuple[str, str]]:
-    """Return host and engine version of the reachable managers, the newest engine first.
-
-    :param nodes: as the API lists them.
-    """
-    found = []
-    for node in nodes:
-        if (node.get("ManagerStatus") or {}).get("Reachability") == "reachable":
-            described = node["Description"]
-            name = str(described["Hostname"]).partition(".")[0]
-            host = (node["Spec"].get("Labels") or {}).get(HOST_LABEL, name)
-            found.append((host, str(described["Engine"]["EngineVersion"])))
-    return sorted(found, key=lambda one: [int(part) for part in re.findall(r"\d+", one[1])[:3]], reverse=True)
+def newest_managers(nodes: Sequence[Node]) -> list[tuple[str, str]]:
+    """Return host and engine version of the reachable managers, the newest engine first."""
+    managers = [(node.host, node.engine_version) for node in nodes if node.reachable]
+    return sorted(managers, key=lambda pair: [int(number) for number in re.findall(r"\d+", pair[1])[:3]], reverse=True)
 
 
 def _entries(stack: Deployment, kind: str) -> Iterable[tuple[str, Entry]]:
@@ -455,9 +406,10 @@ def _entries(stack: Deployment, kind: str) -> Iterable[tuple[str, Entry]]:
     return (networks_in(stack.document) if kind == "networks" else stack.document.get(kind) or {}).items()
 
 
-def _clashes(service: Entry, wanted: _Wanted) -> frozenset[tuple[int, str]]:
+def _clashes(service: Service, wanted: Service) -> frozenset[tuple[int, str]]:
     """Return the ports for which Swarm refuses a service beside an existing one. Only host mode can share a port."""
-    return ports_of(service) & (wanted.ports | wanted.host_ports) | ports_of(service, "host") & wanted.ports
+    common = (service.ingress_ports | service.host_ports) & (wanted.ingress_ports | wanted.host_ports)
+    return common & (service.ingress_ports | wanted.ingress_ports)
 
 
 def own_objects(stack: Deployment) -> Iterator[tuple[str, str]]:

@@ -10,6 +10,7 @@ from metalswarm.compose.consul import CONSUL
 from metalswarm.compose.previews.changes import Plans, StacksUpdate
 from metalswarm.compose.previews.first_start import databases_in
 from metalswarm.compose.previews.image_data import with_image_data
+from metalswarm.compose.previews.recorded import recorded_services
 from metalswarm.compose.services.image_volumes import Names
 
 _Props = Mapping[str, Any]
@@ -269,7 +270,7 @@ def _leaving_alone(update: StacksUpdate, stacks: Collection[str]) -> StacksUpdat
 def _may_restore_job(stack: str, plan: _Props, scope: Scope) -> bool:
     if "services" not in plan:  # without the docker command, any service may be a job
         return scope.may_be_empty or any(name.startswith(f"{stack}_") for name in scope.repairs)
-    jobs = (name for name, service in plan["services"].items() if service.get("deploy.mode", "").endswith("-job"))
+    jobs = (service.name for service in recorded_services({stack: plan}) if service.is_job)
     return any(scope.may_be_empty or name in scope.repairs for name in jobs)
 
 

@@ -8,31 +8,27 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from metalswarm.cluster.preview import names_in_short
-from metalswarm.compose.services.volumes import with_volumes
-from metalswarm.compose.syntax.constraints import facts_of, read_constraint
+from metalswarm.compose.syntax.constraints import facts_of
 from metalswarm.context import Context
-from metalswarm.deployment.objects import Entry, name_of
 from metalswarm.deployment.release import Release
 from metalswarm.docker.api import PASSING_ERRORS
 from metalswarm.locks import timeout
+from metalswarm.model.constraints import read_constraint, with_volumes
+from metalswarm.model.node import Node
+from metalswarm.model.service import Service
 from metalswarm.swarm.managers import Managers
 from metalswarm.swarm.spec import merged_labels
 from metalswarm.swarm.supervision.arrivals import expected_hosts
-from metalswarm.swarm.tasks.listing import read_candidates, service_of
-from metalswarm.swarm.tasks.placement import NodeCandidate
 from metalswarm.wait import Pending, wait_until
 
 
-def await_labels(ctx: Context, cluster: str, managers: Managers, release: Release, live: Sequence[Entry]) -> None:
-    """Wait while a new placement fits only hosts that have yet to be changed. Call it without the turn.
-
-    :param live: the services of the swarm, as the API lists them.
-    """
+def await_labels(ctx: Context, cluster: str, managers: Managers, release: Release, live: Sequence[Service]) -> None:
+    """Wait while a new placement fits only hosts that have yet to be changed. Call it without the turn."""
     moving = [*_new_placements(release, live)]
 
     def probe() -> bool | Pending:
         with managers() as api:
-            nodes = read_candidates(api)
+            nodes = api.nodes()
         expected = expected_hosts(ctx, cluster, without=())
         later = {node.host: _as_in_settings(ctx, node) for node in nodes if node.host in expected}
         hosts = sorted({host for wanted in moving for host in _needed_hosts(wanted, nodes, later)})
@@ -48,23 +44,22 @@ def await_labels(ctx: Context, cluster: str, managers: Managers, release: Releas
         )
 
 
-def _new_placements(release: Release, live: Sequence[Entry]) -> Iterable[Sequence[str]]:
-    for entry in live:
-        if (name := name_of(entry)) in release.waiting and release.starts_first(name):
-            placement = release.services[name]["deploy"].get("placement") or {}
-            running, wanted = map(with_volumes, (service_of(entry).constraints, placement.get("constraints") or ()))
+def _new_placements(release: Release, live: Sequence[Service]) -> Iterable[Sequence[str]]:
+    for service in live:
+        if service.name in release.waiting and (declared := release.declared(service.name)).starts_first:
+            running, wanted = with_volumes(service.constraints), with_volumes(declared.constraints)
             if running != wanted:
                 yield wanted
 
 
-def _as_in_settings(ctx: Context, node: NodeCandidate) -> NodeCandidate:
+def _as_in_settings(ctx: Context, node: Node) -> Node:
     spec = ctx.fleet.hosts[node.host]
-    return replace(node, role=facts_of(spec)["node.role"], labels=merged_labels(node.labels, spec.labels, spec.name))
+    return replace(
+        node, wanted_role=facts_of(spec)["node.role"], labels=merged_labels(node.labels, spec.labels, spec.name)
+    )
 
 
-def _needed_hosts(
-    wanted: Sequence[str], nodes: Sequence[NodeCandidate], later: Mapping[str, NodeCandidate]
-) -> list[str]:
+def _needed_hosts(wanted: Sequence[str], nodes: Sequence[Node], later: Mapping[str, Node]) -> list[str]:
     """Return the hosts that a service has to wait for.
 
     :param later: the nodes that this update may still change, as they will be, by host.
@@ -74,5 +69,5 @@ def _needed_hosts(
     return [node.host for node in nodes if not _meets(node, wanted) and _meets(later.get(node.host, node), wanted)]
 
 
-def _meets(node: NodeCandidate, constraints: Iterable[str]) -> bool:
+def _meets(node: Node, constraints: Iterable[str]) -> bool:
     return all(node.meets(read_constraint(text)) for text in constraints)

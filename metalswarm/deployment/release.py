@@ -9,14 +9,15 @@ from metalswarm.compose.deployment import Deployment
 from metalswarm.compose.prepare import Prepared
 from metalswarm.compose.services.stages import Dependencies, Stage
 from metalswarm.compose.services.volumes import mounts_in
-from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of, networks_of, written_by
+from metalswarm.compose.syntax.service import declared_service
 from metalswarm.deployment.plan import StackPlan
 from metalswarm.deployment.record import Scope
 from metalswarm.errors import MetalError
 from metalswarm.masking import masked_output
-from metalswarm.swarm.spec import NAMESPACE
+from metalswarm.model.entries import Entry
+from metalswarm.model.service import Service
+from metalswarm.model.service_state import ServiceState
 from metalswarm.swarm.supervision.services import Company
-from metalswarm.swarm.tasks.service_state import ServiceState
 
 
 class Progress(Enum):
@@ -113,8 +114,9 @@ class Release:
         """True if some of its services may still begin to answer."""
         return self.continues or bool(self.company and self.company.is_starting and not self.is_over)
 
-    def starts_first(self, service: str) -> bool:
-        return _starts_first(self.services[service])
+    def declared(self, name: str) -> Service:
+        """Return a service as its files describe it."""
+        return declared_service(name, self.services[name], self.name)
 
     def part(self, services: Collection[str]) -> Deployment:
         """Return the stack with only these services."""
@@ -136,15 +138,19 @@ class Release:
 
 
 def plan_releases(
-    prepared: Prepared, plan: StackPlan, scope: Scope, services: Sequence[Entry], watches: Callable[[Deployment], bool]
+    prepared: Prepared,
+    plan: StackPlan,
+    scope: Scope,
+    services: Sequence[Service],
+    watches: Callable[[Deployment], bool],
 ) -> list[Release]:
     """Return a release for each Docker stack, in the order of the plan.
 
-    :param services: of the swarm, as the API lists them.
+    :param services: of the swarm.
     :param watches: returns True if the gate judges some of these services, and so may refuse their stage.
     """
     sources = {source.name: source for source in prepared.sources}
-    existing = {name_of(entry) for entry in services}
+    existing = {service.name for service in services}
     lost = scope.recorded.keys() - existing if scope.may_be_empty else ()
     releases = [Release(stack, []) for stack in plan.stacks]
     for release in releases:
@@ -176,14 +182,10 @@ def _needed_by_trials(
 ) -> frozenset[str]:
     """Return the new services that must run before the gate tries a new version, which may need them."""
     watched = {name for name in stage.services if watches(release.part([name]))}
-    if not any(_starts_first(release.services[name]) for name in watched & existing):
+    if not any(release.declared(name).starts_first for name in watched & existing):
         return frozenset()
     new = stage.services - existing - watched
     return dependencies.self_sufficient(new, stage.services - new)
-
-
-def _starts_first(service: Entry) -> bool:
-    return ((service.get("deploy") or {}).get("update_config") or {}).get("order") == "start-first"
 
 
 def _split(stage: Stage, first: frozenset[str]) -> list[Stage]:
@@ -194,7 +196,7 @@ def _split(stage: Stage, first: frozenset[str]) -> list[Stage]:
 
 
 def _late_removals(
-    release: Release, releases: Sequence[Release], plan: StackPlan, services: Sequence[Entry]
+    release: Release, releases: Sequence[Release], plan: StackPlan, services: Sequence[Service]
 ) -> Iterator[tuple[str, str]]:
     """Yield the services that can serve until jobs and trials have passed, because nothing needs their place."""
     last_stage = release.stages[-1].services
@@ -208,30 +210,25 @@ def _late_removals(
         for name in other.waiting - last_stage
         for mount in mounts_in(other.name, other.stack.document, other.services[name])
     }
-    for entry in services:
-        if id_of(entry) not in plan.services or labels_of(entry).get(NAMESPACE) != release.name:
+    for old in services:
+        if old.id not in plan.services or old.stack != release.name:
             continue
-        is_in_the_way = (
-            name_of(entry) in earlier or published_by(entry) & ports or networks_of(entry) & {*plan.networks}
-        )
-        if not (is_in_the_way or written_by(entry) & volumes or _writes_to_host(entry)):
-            yield id_of(entry), name_of(entry)
+        is_in_the_way = old.name in earlier or published_by(old) & ports or old.networks & {*plan.networks}
+        writes_to_host = any(mount.kind == "bind" and not mount.read_only for mount in old.mounts)
+        if not (is_in_the_way or old.written_volumes & volumes or writes_to_host):
+            yield old.id, old.name
 
 
-def _late_ports(release: Release, plan: StackPlan, services: Sequence[Entry]) -> dict[str, frozenset[tuple[int, str]]]:
+def _late_ports(
+    release: Release, plan: StackPlan, services: Sequence[Service]
+) -> dict[str, frozenset[tuple[int, str]]]:
     """Return the ports that move between services of the last stage."""
     last_stage = release.stages[-1].services
-    ports = (port for name in last_stage for port in release.services[name].get("ports") or ())
-    taken = {(int(port["published"]), port.get("protocol") or "tcp") for port in ports if port.get("published")}
-    givers = {id_of(entry) for entry in services if name_of(entry) in last_stage}
+    takers = map(release.declared, last_stage)
+    taken = {port for taker in takers for port in taker.ingress_ports | taker.host_ports}
+    givers = {service.id for service in services if service.name in last_stage}
     return {id_: given for id_, given in plan.ports.items() if id_ in givers and given <= taken}
 
 
-def published_by(entry: Entry) -> set[str]:
-    ports = (entry["Spec"].get("EndpointSpec") or {}).get("Ports") or ()
-    return {str(port["PublishedPort"]) for port in ports if port.get("PublishedPort")}
-
-
-def _writes_to_host(entry: Entry) -> bool:
-    mounts = entry["Spec"]["TaskTemplate"]["ContainerSpec"].get("Mounts") or ()
-    return any(mount.get("Type") == "bind" and not mount.get("ReadOnly") for mount in mounts)
+def published_by(service: Service) -> set[str]:
+    return {str(number) for number, _ in service.ingress_ports | service.host_ports}

@@ -9,23 +9,23 @@ import threading
 from collections.abc import Collection, Sequence
 
 from metalswarm.compose.services.min_replicas import minimums_in
-from metalswarm.deployment.objects import Entry, name_of
 from metalswarm.deployment.paused import has_version
 from metalswarm.deployment.release import Release
+from metalswarm.model.service import Service
 
 
-def soloists(release: Release, before: Sequence[Entry], restarts: Collection[str]) -> set[str]:
+def soloists(release: Release, before: Sequence[Service], restarts: Collection[str]) -> set[str]:
     """Return those services of the next stage.
 
-    :param before: the services before the update, as the API lists them.
+    :param before: the services before the update.
     """
     stage = release.part(release.stages[0].services)
     minimums = minimums_in(stage.name, stage.document)
     return {
         name
-        for entry in before
-        if (name := name_of(entry)) in minimums and "Global" in entry["Spec"]["Mode"]
-        if name in restarts or not has_version(entry, release.services[name])
+        for service in before
+        if (name := service.name) in minimums and service.is_per_node
+        if name in restarts or not has_version(service, release.services[name])
     }
 
 

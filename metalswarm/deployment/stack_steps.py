@@ -5,7 +5,6 @@ from contextlib import closing
 from dataclasses import replace
 from functools import cache, partial
 
-from metalswarm.cluster.job import is_job
 from metalswarm.compose.services.stages import Stage
 from metalswarm.compose.syntax.names import HTTPS
 from metalswarm.deployment.changed import Bound, service_actions, with_bindings
@@ -19,23 +18,23 @@ from metalswarm.deployment.ingress import open_ports
 from metalswarm.deployment.jobs import with_jobs_as_services
 from metalswarm.deployment.manager import deploy_stack, forget_hand_image, renew_job
 from metalswarm.deployment.minimum import ReleaseGuard
-from metalswarm.deployment.objects import Entry, name_of
 from metalswarm.deployment.paused import await_recovery, find_paused, has_version, version_of
 from metalswarm.deployment.plan import StackPlan, external_objects
 from metalswarm.deployment.prefetch import images_before_deployment
 from metalswarm.deployment.relabelling import await_labels
 from metalswarm.deployment.release import Progress, Release
 from metalswarm.deployment.solo import soloists
-from metalswarm.deployment.steps import Steps, any_starts, await_running, entries_of
+from metalswarm.deployment.steps import Steps, any_starts, await_running, read_services
 from metalswarm.deployment.threads import side_by_side
 from metalswarm.deployment.verify import await_rollbacks, await_running_job, wrong_versions
 from metalswarm.errors import ClusterError, MetalError
 from metalswarm.locks import timeout
+from metalswarm.model.service import Service
+from metalswarm.model.service_state import KNOWN_TO_FAIL, Phase, ServiceState
 from metalswarm.swarm.managers import any_manager
 from metalswarm.swarm.record import open_record
 from metalswarm.swarm.supervision.scheduled import await_runs_of, holding_runs
 from metalswarm.swarm.supervision.services import Company
-from metalswarm.swarm.tasks.service_state import KNOWN_TO_FAIL, Phase, ServiceState
 from metalswarm.wait import Pending, wait_until
 
 
@@ -105,9 +104,9 @@ class _StackSteps:
         await_rollbacks(ctx, self._managers, release.waiting)
         # A deployment would cut off a migration that an interrupted update has left running.
         awaited = {name for stage in release.stages for name in stage.awaited}
-        for entry in steps.before:
-            if is_job(entry) and name_of(entry) in awaited:
-                await_running_job(ctx, self._managers, entry)
+        for service in steps.before:
+            if service.is_job and service.name in awaited:
+                await_running_job(ctx, self._managers, service)
         if release.name in steps.preparations:
             steps.preparations[release.name](ctx, self._cluster)
         await_labels(ctx, self._cluster, self._managers, release, steps.before)
@@ -155,7 +154,7 @@ class _StackSteps:
             return
         stage, solo = release.stages[0], soloists(release, self._steps.before, self._steps.scope.restarts)
         self._take_floor(alone=bool(solo))
-        scheduled = [entry for entry in self._steps.before if name_of(entry) in stage.services]
+        scheduled = [service for service in self._steps.before if service.name in stage.services]
         # The stage takes another turn if a run has begun meanwhile, or if it had to remove services first.
         while release.stages and release.stages[0] is stage:
             cuts_runs = not await_runs_of(self._ctx, self._cluster, scheduled)
@@ -199,7 +198,7 @@ class _StackSteps:
         if release.name in scope.retried or release.name not in scope.stacks:
             return
         services = release.stages[0].services
-        if not services & {name_of(entry) for entry in self._steps.before}:
+        if not services & {service.name for service in self._steps.before}:
             return
         paused = frozenset(find_paused(self._managers, {name: release.services[name] for name in services}))
         if paused and paused == services:
@@ -213,9 +212,11 @@ class _StackSteps:
         services = release.stages[0].services
         known = frozenset(
             name
-            for entry in self._steps.before
-            if (name := name_of(entry)) in services and failed.get(name) == version_of(release.services[name])
-            if not (is_job(entry) or release.starts_first(name) or has_version(entry, release.services[name]))
+            for service in self._steps.before
+            if (name := service.name) in services and failed.get(name) == version_of(release.services[name])
+            if not (
+                service.is_job or release.declared(name).starts_first or has_version(service, release.services[name])
+            )
         )
         if known and known == services:
             release.note_failures(dict.fromkeys(known, ServiceState(Phase.FAILS, "not deployed", KNOWN_TO_FAIL)))
@@ -228,7 +229,7 @@ class _StackSteps:
         stack = release.part(stage.services)
         if not self._gate.watches(stack):
             return
-        running = stage.services & {name_of(entry) for entry in self._steps.before}
+        running = stage.services & {service.name for service in self._steps.before}
         # A trial needs the bindings of its volumes, and the turn, so that no drain ends its task.
         if self._bound is None and self._gate.watches(release.part(running)):
             self._steps.turn.deploy(self._ctx, release.name, self._note_bindings)
@@ -258,7 +259,7 @@ class _StackSteps:
         with self._managers() as api:
             return awaited_stack(self._release, going_on, read_contents(api))
 
-    def _deploy(self, stage: Stage, scheduled: Sequence[Entry], cuts_runs: bool, bound: Bound) -> None:
+    def _deploy(self, stage: Stage, scheduled: Sequence[Service], cuts_runs: bool, bound: Bound) -> None:
         release = self._release
         self._note_bindings(bound)
         with holding_runs(self._ctx, self._cluster, scheduled) as is_idle:
@@ -276,22 +277,22 @@ class _StackSteps:
     def _deploy_services(self, services: Collection[str], bound: Bound) -> None:
         steps, release, ctx, cluster = self._steps, self._release, self._ctx, self._cluster
         self._tell(f"deploying {', '.join(sorted(services))}")
-        for entry in entries_of(self._managers, services):
-            if is_job(entry):
-                renew_job(ctx, self._managers, entry)
-            forget_hand_image(ctx, self._managers, entry, str(release.services[name_of(entry)]["image"]))
+        for service in read_services(self._managers, services):
+            if service.is_job:
+                renew_job(ctx, self._managers, service)
+            forget_hand_image(ctx, self._managers, service, str(release.services[service.name]["image"]))
         stack = with_bindings(release.part(services), bound)
         stack = replace(stack, document=with_jobs_as_services(stack.document))
         release.refusal = deploy_stack(ctx, cluster, self._managers, stack, self._resolve_rule())
-        after, seed = entries_of(self._managers, services), ctx.credentials.seed()
+        after, seed = read_services(self._managers, services), ctx.credentials.seed()
         for action in service_actions(cluster, [stack], steps.before, after, seed, steps.digests):
             ctx.run.record(action)
         # Taken now, so that a change by hand during the wait does not become part of the record.
         steps.note_digests(after)
-        for entry in steps.before:
-            name = name_of(entry)
+        for service in steps.before:
+            name = service.name
             is_proved = name in services and steps.scope.recorded.get(name) == steps.digests.get(name)
-            if is_proved and digest_service(entry, seed) == steps.digests.get(name):
+            if is_proved and digest_service(service, seed) == steps.digests.get(name):
                 self._unchanged.add(name)
 
     def _verify(self) -> None:
@@ -334,9 +335,9 @@ class _StackSteps:
         release = self._release
         if not release.refusal:
             return release.deployed
-        before = {name_of(entry): entry["Spec"] for entry in self._steps.before}
-        entries = entries_of(self._managers, release.deployed)
-        return frozenset(name_of(entry) for entry in entries if entry["Spec"] != before.get(name_of(entry)))
+        before = {service.name: service.spec for service in self._steps.before}
+        services = read_services(self._managers, release.deployed)
+        return frozenset(service.name for service in services if service.spec != before.get(service.name))
 
     def _await(self, services: Collection[str], unchanged: Collection[str] = ()) -> None:
         health = self._steps.health(self._ctx, self._unchanged)

@@ -4,7 +4,6 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
-from metalswarm.cluster.job import is_job
 from metalswarm.context import Context
 from metalswarm.deployment.changed import Bound, rebound
 from metalswarm.deployment.cleanup import finish_removals, remove_services
@@ -13,18 +12,18 @@ from metalswarm.deployment.documents import Documents
 from metalswarm.deployment.drift import describe_left_alone, digest_service, is_as_recorded
 from metalswarm.deployment.gate import Gate
 from metalswarm.deployment.manager import services_named, update_service
-from metalswarm.deployment.objects import Entry, id_of, name_of
 from metalswarm.deployment.record import Scope
 from metalswarm.deployment.release import Progress, Release
 from metalswarm.deployment.solo import Floor
 from metalswarm.deployment.turn import Turn
 from metalswarm.deployment.verify import REMOVED, failed_updates
 from metalswarm.errors import MetalError
+from metalswarm.model.service import Service
+from metalswarm.model.service_state import Phase, ServiceState
 from metalswarm.swarm.health.tasks import TaskHealth
 from metalswarm.swarm.managers import Managers
 from metalswarm.swarm.supervision.scheduled import await_runs_of
 from metalswarm.swarm.supervision.services import Company, await_services
-from metalswarm.swarm.tasks.service_state import Phase, ServiceState
 
 Step = Callable[[Context, str], None]
 """Called with the cluster's id."""
@@ -37,7 +36,7 @@ _UNTOUCHED = ""
 class Steps:
     """The releases of one update, and what they share.
 
-    :ivar before: the services before the update, as the API lists them.
+    :ivar before: the services before the update.
     :ivar supply: builds the missing images of the stack with that name.
     :ivar preparations: steps before the first change of a stack, by its name.
     :ivar gate: makes the gate of one stack, which reports its progress to that context.
@@ -50,7 +49,7 @@ class Steps:
     managers: Managers
     releases: Sequence[Release]
     documents: Documents
-    before: Sequence[Entry]
+    before: Sequence[Service]
     scope: Scope
     turn: Turn
     supply: Callable[[Context, str], None]
@@ -70,9 +69,9 @@ class Steps:
         ]
         return {release.name: {name: self.digests.get(name, "") for name in release.services} for release in sound}
 
-    def note_digests(self, entries: Sequence[Entry]) -> None:
+    def note_digests(self, services: Sequence[Service]) -> None:
         seed = self.ctx.credentials.seed()
-        self.digests.update({name_of(entry): digest_service(entry, seed) for entry in entries})
+        self.digests.update({service.name: digest_service(service, seed) for service in services})
 
     def health(self, ctx: Context, unchanged: Collection[str]) -> TaskHealth:
         """Return the judge of tasks for one wait. An unchanged service restarts only if the preview has named that."""
@@ -91,7 +90,7 @@ class Steps:
             self.turn.deploy(self.ctx, _UNTOUCHED, partial(self._settle, clearings, untouched))
             for clearing in clearings:
                 finish_removals(self.ctx, self.cluster, self.managers, clearing.plan)
-            old_jobs = {name_of(entry) for entry in self.before if is_job(entry)}
+            old_jobs = {service.name for service in self.before if service.is_job}
             neighbours = {other for release in idle for other in neighbours_of(release, active)}
             starting = [*neighbours, *(release for release in active if release.services.keys() & untouched)]
             company = Company(partial(self.turn.give_way, _UNTOUCHED), partial(any_starts, starting))
@@ -123,17 +122,17 @@ class Steps:
         for clearing in clearings:
             remove_services(ctx, self.cluster, self.managers, clearing.plan)
         with self.managers() as api:
-            entries = [entry for entry in api.services() if name_of(entry) in untouched]
-            failed = failed_updates(api, entries)
-        for entry in entries:
-            name = name_of(entry)
-            if name in failed or not is_as_recorded(entry, self.digests.get(name, ""), seed):
+            services = [service for service in api.services() if service.name in untouched]
+            failed = failed_updates(api, services)
+        for service in services:
+            name = service.name
+            if name in failed or not is_as_recorded(service, self.digests.get(name, ""), seed):
                 continue
             self._intact.add(name)
-            if rebound(entry, bound):  # this restarts no task
-                await_runs_of(ctx, self.cluster, [entry])
+            if rebound(service, bound):  # this restarts no task
+                await_runs_of(ctx, self.cluster, [service])
                 update_service(ctx, self.managers, name, lambda current: rebound(current, bound))
-        self.note_digests(entries_of(self.managers, self._intact))
+        self.note_digests(read_services(self.managers, self._intact))
         if differing := sorted({*untouched} - self._intact):
             self.warn(f"{ctx.fleet.clusters[self.cluster].name}: {describe_left_alone(differing)}")
 
@@ -150,9 +149,9 @@ def await_running(
     """Wait until the services run, and return the problems of the others."""
     if not services:
         return {}
-    ids = [id_of(entry) for entry in entries_of(managers, services)]
+    ids = [service.id for service in read_services(managers, services)]
     failures = await_services(ctx, cluster, managers, ids, company, unchanged, health)
-    removed = {*services} - {name_of(entry) for entry in entries_of(managers, services)}
+    removed = {*services} - {service.name for service in read_services(managers, services)}
     return failures | dict.fromkeys(removed, ServiceState(Phase.FAILS, REMOVED))
 
 
@@ -160,6 +159,6 @@ def any_starts(releases: Collection[Release]) -> bool:
     return any(release.is_starting for release in releases)
 
 
-def entries_of(managers: Managers, services: Collection[str]) -> list[Entry]:
+def read_services(managers: Managers, services: Collection[str]) -> list[Service]:
     with managers() as api:
         return services_named(api, services)

@@ -4,7 +4,7 @@ import re
 from collections.abc import Collection, Mapping
 
 from metalswarm.actions import Line
-from metalswarm.swarm.tasks.service_state import KNOWN_TO_FAIL, TIME_LIMIT, ServiceState
+from metalswarm.model.service_state import KNOWN_TO_FAIL, TIME_LIMIT, ServiceState
 
 RETRY = "METALSWARM_RETRY"
 """Variable with the Docker stacks whose failed releases the user wants to repeat, separated by commas."""

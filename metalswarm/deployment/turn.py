@@ -11,7 +11,6 @@ from metalswarm.deployment.changed import Bound
 from metalswarm.errors import ClusterError, MetalError, PlanRefused
 from metalswarm.locks import timeout
 from metalswarm.swarm.managers import any_manager
-from metalswarm.swarm.tasks.listing import read_candidates
 from metalswarm.wait import Pending, wait_until
 
 _CONTINUE = "run `pulumi up` again, which continues"
@@ -144,7 +143,7 @@ class Turn:
             # A volume may wait for a host that needs its own turn first, so the binding comes before the turn.
             with self._binding() as bound:
                 with any_manager(ctx, self._cluster)() as api:
-                    serving = {node.host for node in read_candidates(api) if node.open}
+                    serving = {node.host for node in api.nodes() if node.open}
                 self._members = self._members | serving  # with the hosts that leave
                 if ctx.slots.begin_release(self._cluster, self._members, serving):
                     yield bound

@@ -4,7 +4,7 @@ import base64
 import contextlib
 import json
 import ssl
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from types import TracebackType
 from typing import Any
 
@@ -18,6 +18,11 @@ from metalswarm.errors import ClusterError, HostError
 from metalswarm.host.data import DataFolder
 from metalswarm.host.failure import Failure, find_failure
 from metalswarm.host.service import observe_unit
+from metalswarm.model.entries import part
+from metalswarm.model.node import Node
+from metalswarm.model.service import Service
+from metalswarm.model.snapshot import Snapshot
+from metalswarm.model.task import Task
 from metalswarm.settings.sections.docker import DATA_ROOT
 from metalswarm.ssh.session import Ssh
 from metalswarm.ssh.tunnel_client import TunnelClient
@@ -104,6 +109,9 @@ class DockerApi:
         """
         return self._object("GET", "/swarm")
 
+    def swarm_labels(self) -> Mapping[str, str]:
+        return part(self.swarm(), "Spec", "Labels")
+
     def swarm_update(self, version: int, spec: Mapping[str, Any], *, rotate_tokens: bool = False) -> None:
         """Replace the swarm's spec if its version still matches.
 
@@ -138,53 +146,65 @@ class DockerApi:
         """Leave the swarm. Only a worker may leave without `force`."""
         self._call("POST", "/swarm/leave", params={"force": str(force).lower()}, timeout=max(self._timeout, 60))
 
-    def nodes(self) -> list[Mapping[str, Any]]:
+    def snapshot(self, services: Sequence[Service] | None = None) -> Snapshot:
+        """Return these services, by default all, with their tasks and all nodes, but without bindings."""
+        if services is None:
+            return Snapshot(self.services(), self.all_tasks(), self.nodes())
+        return Snapshot(services, self.service_tasks(service.id for service in services), self.nodes())
+
+    def nodes(self) -> list[Node]:
         """Return all nodes that the managers list, including dead ones."""
-        return self._list("/nodes")
+        return [*map(Node.of, self._list("/nodes"))]
 
-    def node(self, node: str) -> Mapping[str, Any] | None:
+    def node(self, node: str) -> Node | None:
         """Return one node by ID, or None if the managers do not list it."""
-        return self._find(f"/nodes/{node}")
+        entry = self._find(f"/nodes/{node}") if node else None
+        return Node.of(entry) if entry else None
 
-    def node_update(self, node: str, version: int, spec: Mapping[str, Any]) -> None:
+    def node_update(self, node: Node, spec: Mapping[str, Any]) -> None:
         """Replace a node's spec if its version still matches."""
-        self._call("POST", f"/nodes/{node}/update", params={"version": str(version)}, body=spec)
+        self._call("POST", f"/nodes/{node.id}/update", params={"version": str(node.version)}, body=spec)
 
     def node_remove(self, node: str, *, force: bool) -> bool:
         """Remove a node from the managers' list. Return False if it was not listed."""
         return self._remove(f"/nodes/{node}", params={"force": str(force).lower()})
 
-    def tasks(self, node: str) -> list[Mapping[str, Any]]:
+    def tasks(self, node: str) -> list[Task]:
         """Return the tasks assigned to a node, including finished ones."""
-        return self._list("/tasks", params={"filters": f'{{"node":["{node}"]}}'})
+        return self._tasks({"node": [node]})
 
-    def all_tasks(self) -> list[Mapping[str, Any]]:
+    def all_tasks(self) -> list[Task]:
         """Return the tasks of all services, also of removed ones whose tasks are still stopping."""
-        return self._list("/tasks")
+        return [*map(Task.of, self._list("/tasks"))]
 
-    def service_tasks(self, services: Sequence[str]) -> list[Mapping[str, Any]]:
-        """Return all tasks of the given services, including finished ones."""
-        return self._list("/tasks", params={"filters": json.dumps({"service": list(services)})}) if services else []
+    def service_tasks(self, services: Iterable[str]) -> list[Task]:
+        """Return all tasks of the services with these IDs, including finished ones."""
+        return self._tasks({"service": ids}) if (ids := sorted(services)) else []
 
-    def services(self) -> list[Mapping[str, Any]]:
+    def running_tasks(self, service: str) -> list[Task]:
+        """Return the service's tasks whose desired state is `running`."""
+        return self._tasks({"service": [service], "desired-state": ["running"]})
+
+    def services(self) -> list[Service]:
         """Return all services of the swarm. Only managers answer."""
-        return self._list("/services")
+        return [*map(Service.of, self._list("/services"))]
 
-    def service(self, service: str) -> Mapping[str, Any] | None:
-        """Return one service by ID, or None if it does not exist."""
-        return self._find(f"/services/{service}")
+    def service(self, service: str) -> Service | None:
+        """Return one service by ID or name, or None if it does not exist."""
+        entry = self._find(f"/services/{service}")
+        return Service.of(entry) if entry else None
 
     def service_create(self, spec: Mapping[str, Any], login: tuple[str, str] | None) -> None:
         """Create a service, with the user and password for the registry of its image."""
         self._send("POST", "/services/create", json=spec, headers=_login_header(login))
 
-    def service_update(self, service: str, version: int, spec: Mapping[str, Any], *, rollback: bool = False) -> None:
-        """Replace a service's spec if its version still matches.
+    def service_update(self, service: Service, *, rollback: bool = False) -> None:
+        """Write a service's spec if its version still matches.
 
-        :param rollback: Swarm ignores `spec`, and returns to the previous one.
+        :param rollback: Swarm ignores the spec, and returns to the previous one.
         """
-        params = {"version": str(version)} | ({"rollback": "previous"} if rollback else {})
-        self._call("POST", f"/services/{service}/update", params=params, body=spec)
+        params = {"version": str(service.version)} | ({"rollback": "previous"} if rollback else {})
+        self._call("POST", f"/services/{service.id}/update", params=params, body=service.spec)
 
     def service_remove(self, service: str) -> None:
         """Remove a service. Succeeds if it does not exist. Its tasks stop afterwards."""
@@ -215,11 +235,6 @@ class DockerApi:
     def containers(self) -> list[Mapping[str, Any]]:
         """Return the running containers of this engine, including those of services."""
         return self._list("/containers/json")
-
-    def running_tasks(self, service: str) -> list[Mapping[str, Any]]:
-        """Return the service's tasks whose desired state is `running`."""
-        filters = f'{{"service":["{service}"],"desired-state":["running"]}}'
-        return self._list("/tasks", params={"filters": filters})
 
     def image_ids(self, name: str) -> frozenset[str]:
         """Return the IDs of an image, see :func:`image_ids`. Empty if the engine does not have it."""
@@ -345,6 +360,9 @@ class DockerApi:
                 return False
             raise
         return True
+
+    def _tasks(self, filters: Mapping[str, Sequence[str]]) -> list[Task]:
+        return [*map(Task.of, self._list("/tasks", params={"filters": json.dumps(filters)}))]
 
     def _list(self, path: str, params: Mapping[str, str] | None = None) -> list[Mapping[str, Any]]:
         found = self._call("GET", path, params=params)

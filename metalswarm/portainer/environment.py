@@ -88,11 +88,9 @@ def _starting_agents(ctx: Context, cluster: ClusterSpec) -> Pending | None:
         service = manager.service(AGENTS)
         if service is None:
             return Pending(f"the service {AGENTS} is missing")
-        if (service.get("UpdateStatus") or {}).get("State") == "updating":
+        if service.update_state == "updating":
             return Pending("Swarm is replacing the agents")
-        running = {
-            task["NodeID"] for task in manager.running_tasks(service["ID"]) if task["Status"]["State"] == "running"
-        }
+        running = {task.node for task in manager.running_tasks(service.id) if task.is_serving}
         nodes = serving_nodes(ctx.fleet, cluster, observe_view(manager).nodes)
     lacking = sorted(node.host for node in nodes if node.id not in running)
     return Pending(f"no agent runs on {names_in_short(lacking)}") if lacking else None

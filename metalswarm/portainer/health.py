@@ -6,10 +6,10 @@ from dataclasses import dataclass, field
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.context import Context
 from metalswarm.host.connection import connect
+from metalswarm.model.node import Node
 from metalswarm.portainer.api import Agent, PortainerRefused, PortainerSilent, open_api
 from metalswarm.portainer.registration import AGENTS_URL, log_in
 from metalswarm.settings.spec import ClusterSpec, Fleet, PowerState
-from metalswarm.swarm.state import Node
 
 _ANSWER_SECONDS = 8.0
 

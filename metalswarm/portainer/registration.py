@@ -111,4 +111,4 @@ def _add_environment(ctx: Context, api: PortainerApi, cluster: ClusterSpec, host
 
 def restart_agents(ctx: Context, cluster: str) -> None:
     with any_manager(ctx, cluster)() as api:
-        replace_tasks(api, next(one for one in api.services() if one["Spec"]["Name"] == AGENTS))
+        replace_tasks(api, next(service for service in api.services() if service.name == AGENTS))

@@ -1,17 +1,17 @@
 """The step before an update of Portainer's Docker stack: a new password."""
 
-from collections.abc import Collection, Mapping, Sequence
-from typing import Any
+from collections.abc import Collection, Sequence
 
 from metalswarm.compose.generated.portainer import SERVER
 from metalswarm.context import Context
 from metalswarm.host.connection import connect
+from metalswarm.model.labels import HOST_LABEL
+from metalswarm.model.node import Node
+from metalswarm.model.service import Service
+from metalswarm.model.task import Task
 from metalswarm.portainer.api import open_api
-from metalswarm.settings.spec import HOST_LABEL
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.managers import any_manager
-from metalswarm.swarm.tasks.listing import read_candidates, task_of
-from metalswarm.swarm.tasks.placement import NodeCandidate, Task
 from metalswarm.volumes.stock.copies import off_limits
 
 _CONSTRAINT = f"node.labels.{HOST_LABEL} == "
@@ -30,26 +30,25 @@ def prepare_update(ctx: Context, cluster: str) -> None:
     """
     wanted = ctx.fleet.clusters[cluster].manager.portainer
     with any_manager(ctx, cluster)() as api:
-        entry = next((one for one in api.services() if one["Spec"]["Name"] == SERVER), None)
-        if wanted is None or entry is None:
+        service = next((service for service in api.services() if service.name == SERVER), None)
+        if wanted is None or service is None:
             return
-        tasks = [task_of(task) for task in api.service_tasks([entry["ID"]])]
-        host = data_host(entry, tasks, read_candidates(api))
+        tasks = api.service_tasks([service.id])
+        host = data_host(service, tasks, api.nodes())
     if host is None or off_limits(ctx, host):
         return
     ssh = connect(ctx, host, ctx.fleet.deadlines.ssh)
     _change_password(ctx, ssh, host, ctx.credentials.secret(wanted.password).removesuffix("\n"))
 
 
-def data_host(entry: Mapping[str, Any], tasks: Sequence[Task], nodes: Collection[NodeCandidate]) -> str | None:
+def data_host(service: Service, tasks: Sequence[Task], nodes: Collection[Node]) -> str | None:
     """Return the host with the server's data: the one of its constraint, or else of its newest task.
 
     A stack that was deployed by hand has no such constraint.
     """
-    placement = entry["Spec"]["TaskTemplate"].get("Placement") or {}
-    for constraint in placement.get("Constraints") or ():
+    for constraint in service.constraints:
         if constraint.startswith(_CONSTRAINT):
-            return str(constraint.removeprefix(_CONSTRAINT))
+            return constraint.removeprefix(_CONSTRAINT)
     hosts = {node.id: node.host for node in nodes}
     known = sorted((task for task in tasks if task.node in hosts), key=lambda task: task.created)
     return hosts[known[-1].node] if known else None

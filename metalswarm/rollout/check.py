@@ -2,17 +2,16 @@
 
 from collections.abc import Collection
 
-from metalswarm.cluster.job import is_job
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.docker.probe import start_container
 from metalswarm.errors import ClusterError
+from metalswarm.model.service_state import Phase, examine_service
+from metalswarm.model.task import tasks_by_service
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.health.tasks import TaskHealth
-from metalswarm.swarm.tasks.listing import group_tasks, read_candidates, service_of
-from metalswarm.swarm.tasks.placement import MONITOR_SECONDS, fits
+from metalswarm.swarm.tasks.placement import MONITOR_SECONDS
 from metalswarm.swarm.tasks.returning import Missing, find_missing
-from metalswarm.swarm.tasks.service_state import Phase, examine_service
 from metalswarm.swarm.tasks.task_errors import TaskErrors
 from metalswarm.wait import Pending, wait_until
 
@@ -62,15 +61,15 @@ def await_restarts(ctx: Context, manager: DockerApi, node: str, *, host: str) ->
     """
 
     def probe() -> bool | Pending:
-        nodes = read_candidates(manager)
+        nodes = manager.nodes()
         own = next((one for one in nodes if one.id == node), None)
         if own is None:
             return False  # it was removed, and joins again in a later step
         if not own.open:
             return Pending("its node is not ready", last=False)
-        entries = [entry for entry in manager.services() if not is_job(entry) and fits(service_of(entry), own)]
-        tasks = group_tasks(manager, [str(entry["ID"]) for entry in entries])
-        states = {entry["Spec"]["Name"]: examine_service(entry, tasks.get(entry["ID"], ()), nodes) for entry in entries}
+        services = [service for service in manager.services() if not service.is_job and service.fits(own)]
+        tasks = tasks_by_service(manager.service_tasks(service.id for service in services))
+        states = {service.name: examine_service(service, tasks.get(service.id, ()), nodes) for service in services}
         starting = [f"{name}: {one}" for name, one in states.items() if one.phase in (Phase.STARTS, Phase.WAITS)]
         return Pending("; ".join(starting), last=False) if starting else True
 
@@ -82,9 +81,7 @@ def may_collect_logs(manager: DockerApi, services: Collection[str]) -> bool:
 
     :param services: IDs.
     """
-    return any(
-        entry["Spec"]["TaskTemplate"].get("LogDriver") for entry in manager.services() if entry["ID"] in services
-    )
+    return any(service.has_log_driver for service in manager.services() if service.id in services)
 
 
 def await_tasks(
@@ -114,13 +111,13 @@ def await_tasks(
 
     def probe() -> bool | Pending:
         nonlocal missing
-        entries = {str(entry["ID"]): entry for entry in manager.services() if entry["ID"] in services}
-        nodes = read_candidates(manager)
+        awaited = {service.id: service for service in manager.services() if service.id in services}
+        nodes = manager.nodes()
         own = next((one for one in nodes if one.id == node), None)
         if own is None:
             return Pending("the managers do not list its node")
-        tasks = errors.explain(health.supervise_each(manager, group_tasks(manager, list(entries))), nodes)
-        found = [find_missing(entry, tasks.get(id_, ()), own, ended=ended) for id_, entry in entries.items()]
+        tasks = errors.explain(tasks_by_service(health.supervise(manager, manager.service_tasks(awaited))), nodes)
+        found = [find_missing(service, tasks.get(id_, ()), own, ended=ended) for id_, service in awaited.items()]
         if any(found):
             missing = [one for one in found if one]
             # The other containers of a host do not start before its log server.

@@ -142,7 +142,7 @@ def _restore(node: RolledNode) -> None:
 
 def _reactivate(node: RolledNode, manager: DockerApi, note: DrainNote) -> None:
     id_, active = node.health.node or "", note.availability == "active"
-    ended = {task["ID"] for task in manager.tasks(id_) if task["Status"]["State"] in ("failed", "rejected")}
+    ended = {task.id for task in manager.tasks(id_) if task.has_failed}
     # If the host's log server is a service, no other container starts while the host is drained.
     tasks_first = active and may_collect_logs(manager, note.services)
     try:
@@ -157,7 +157,7 @@ def _reactivate(node: RolledNode, manager: DockerApi, note: DrainNote) -> None:
             await_container(node.ctx, node.health.ssh())
     except Unhealthy:
         # Unlike another drain, this keeps the tasks that do run.
-        if (own := manager.node(id_)) and own["Spec"]["Availability"] == "active":
+        if (own := manager.node(id_)) and own.availability == "active":
             node.set_availability(manager, "pause")
         raise
 

@@ -28,7 +28,6 @@ from metalswarm.swarm.state import View
 from metalswarm.swarm.supervision.scheduled import await_runs_on
 from metalswarm.swarm.supervision.steady import read_steady
 from metalswarm.swarm.tasks.dependents import dependents_of
-from metalswarm.swarm.tasks.listing import read_candidates
 from metalswarm.volumes.updating.guard import before_drain
 
 
@@ -116,7 +115,7 @@ def _empty(node: RolledNode, manager: DockerApi, id_: str, whole: tuple[str, ...
         ctx, cluster, manager, id_, lambda: node.set_availability(manager, "drain"), deadline=deadline, host=host
     )
     # An application may not start without its database. The check after the change waits for both.
-    dependents = dependents_of(id_, manager.services(), read_candidates(manager))
+    dependents = dependents_of(id_, manager.services(), manager.nodes())
     steady, whole = {*steady} - dependents, tuple(service for service in whole if service not in dependents)
     if not node.is_forced():
         await_moved_replicas(ctx, cluster, manager, id_, steady=steady, deadline=deadline, host=host)

@@ -20,12 +20,13 @@ from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
 from metalswarm.errors import HostError
 from metalswarm.host.service import observe_unit
+from metalswarm.model.node import Role
 from metalswarm.settings.access import Access
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.membership.autolock import unlock
 from metalswarm.swarm.membership.engine import leave
-from metalswarm.swarm.plan import LocalState, Role
+from metalswarm.swarm.plan import LocalState
 from metalswarm.swarm.state import Local, View, observe_local
 from metalswarm.wait import Deadline, Pending, wait_until
 

@@ -23,7 +23,6 @@ from metalswarm.rollout.unchecked import end_trial, sync_marks
 from metalswarm.settings.spec import Moment, Purpose
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.supervision.steady import read_steady
-from metalswarm.swarm.tasks.returning import is_global
 from metalswarm.wait import Pending
 
 # Time in which a manager begins its reinstallation, unless it waits for another host.
@@ -118,8 +117,8 @@ def await_host(ctx: Context, host: str, reinstalled: Collection[str] = ()) -> No
                 return Neighbours()
             manager, view = found
             steady = {id_ for node in view.incarnations_of(host) for id_ in read_steady(manager, node.id)}
-            entries = [entry for entry in manager.services() if entry["ID"] in steady and is_global(entry)]
-            ctx.slots.global_services[host] = tuple(str(entry["ID"]) for entry in entries)
+            services = [service for service in manager.services() if service.id in steady and service.is_global]
+            ctx.slots.global_services[host] = tuple(service.id for service in services)
             return read_neighbours(ctx, host, manager, view)
 
     sync_marks(ctx, host)

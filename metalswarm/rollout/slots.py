@@ -10,13 +10,13 @@ from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.docker.probe import start_container
 from metalswarm.errors import HostError
+from metalswarm.model.node import Node, Role
+from metalswarm.model.replicas import Health
 from metalswarm.rollout.note import read_drain
 from metalswarm.rollout.unchecked import end_trial
-from metalswarm.swarm.health.state import Health
-from metalswarm.swarm.plan import Role
 from metalswarm.swarm.redundancy.count import MAY_WORK, Redundancy
 from metalswarm.swarm.redundancy.observe import read_redundancy
-from metalswarm.swarm.state import Node, View
+from metalswarm.swarm.state import View
 from metalswarm.swarm.supervision.steady import read_replicas
 from metalswarm.wait import LOOK_SECONDS, Pending, wait_until
 

@@ -128,10 +128,6 @@ class ReadyFloors:
     expect: Expectations = field(default=Expectations())
 
 
-HOST_LABEL = "metalswarm.host"
-"""Label of each swarm node, with the inventory name of its host."""
-
-
 @dataclass(frozen=True)
 class ConsulSpec:
     datacenter: str

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime
-from typing import Any
 
 from metalswarm.cluster.dissolving import SwarmContents
 from metalswarm.cluster.timer_records import is_record
@@ -10,8 +9,9 @@ from metalswarm.compose.syntax.names import HTTPS
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import Cancelled, MetalError
+from metalswarm.model.entries import Entry, part
+from metalswarm.model.labels import NAMESPACE, OWNER_LABEL
 from metalswarm.swarm.managers import ReachableManagers
-from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
 
 
 def observe_contents(ctx: Context) -> dict[str, SwarmContents]:
@@ -34,38 +34,35 @@ def is_empty(api: DockerApi, *, has_proxy: bool = False) -> bool:
 
     :param has_proxy: the cluster has `https`. Its proxy does not count, because every update can create it again.
     """
-    entries = (*api.services(), *api.secrets(), *(config for config in api.configs() if not is_record(config)))
-    return all(has_proxy and _is_of_proxy(entry) for entry in entries)
-
-
-def _is_of_proxy(entry: Mapping[str, Any]) -> bool:
-    return bool(_owner(entry)) and entry["Spec"]["Labels"].get(NAMESPACE) == HTTPS
+    labels = [service.labels for service in api.services()]
+    labels += map(_labels, (*api.secrets(), *_users_configs(api)))
+    return all(has_proxy and own.get(OWNER_LABEL) and own.get(NAMESPACE) == HTTPS for own in labels)
 
 
 def _read(api: DockerApi, owner: str) -> SwarmContents:
-    services, secrets = api.services(), api.secrets()
-    configs = [config for config in api.configs() if not is_record(config)]
-    volumes = {
-        str(mount["Source"])
-        for service in services
-        for mount in service["Spec"]["TaskTemplate"]["ContainerSpec"].get("Mounts") or ()
-        if mount.get("Type") == "volume" and mount.get("Source")
-    }
+    services, secrets, configs = api.services(), api.secrets(), _users_configs(api)
+    volumes = {mount.source for service in services for mount in service.mounts if mount.kind == "volume"} - {""}
+    deployed = [service.name for service in services if service.owner == owner]
+    deployed += _names(entry for entry in (*secrets, *configs) if _labels(entry).get(OWNER_LABEL) == owner)
     return SwarmContents(
         seen=datetime.now(UTC).strftime("%Y-%m-%d %H:%M UTC"),
         names={
-            "service": _names(services),
+            "service": tuple(sorted(service.name for service in services)),
             "volume": tuple(sorted(volumes)),
             "secret": _names(secrets),
             "config": _names(configs),
         },
-        deployed=_names(each for each in (*services, *secrets, *configs) if _owner(each) == owner),
+        deployed=tuple(sorted(deployed)),
     )
 
 
-def _names(entries: Iterable[Mapping[str, Any]]) -> tuple[str, ...]:
-    return tuple(sorted(str(entry["Spec"]["Name"]) for entry in entries))
+def _users_configs(api: DockerApi) -> list[Entry]:
+    return [config for config in api.configs() if not is_record(config)]
 
 
-def _owner(entry: Mapping[str, Any]) -> str:
-    return str((entry["Spec"].get("Labels") or {}).get(OWNER_LABEL, ""))
+def _names(secrets_or_configs: Iterable[Entry]) -> tuple[str, ...]:
+    return tuple(sorted(str(entry["Spec"]["Name"]) for entry in secrets_or_configs))
+
+
+def _labels(secret_or_config: Entry) -> Mapping[str, str]:
+    return part(secret_or_config, "Spec", "Labels")

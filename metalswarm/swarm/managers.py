@@ -9,12 +9,13 @@ from metalswarm.context import Context
 from metalswarm.docker.api import NOT_INSTALLED, DockerApi, EngineSilent
 from metalswarm.errors import Cancelled, ClusterError, HostError, HostFault, MetalError
 from metalswarm.host.connection import connect
+from metalswarm.model.node import Role
 from metalswarm.settings.access import Access
 from metalswarm.settings.spec import HostFacts
 from metalswarm.ssh.host_key import same_key
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.addresses import observe_move
-from metalswarm.swarm.plan import LocalState, Role
+from metalswarm.swarm.plan import LocalState
 from metalswarm.swarm.spec import SILENT, NodeSpec, NodeStatus
 from metalswarm.swarm.state import Local, View, observe_local, observe_view
 from metalswarm.wait import LOOK_SECONDS, Pending, wait_until
@@ -175,7 +176,7 @@ class ReachableManagers:
             view = observe_view(api, local.settings)
             own = view.node(local.node)
             # A manager gets a worker's certificate only after the leader has noted its demotion.
-            is_demoted = own is None or own.spec.get("Role") != Role.MANAGER
+            is_demoted = own is None or own.wanted_role != Role.MANAGER
             if not is_demoted or observe_local(ssh, api).role is Role.MANAGER:
                 return view if any(node.leader for node in view.nodes) else "knows no leader"
         self.learn(addresses=local.managers)

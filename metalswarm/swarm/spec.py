@@ -6,17 +6,13 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 from metalswarm.errors import PlanRefused
+from metalswarm.model.labels import DRAINED_LABEL, HOST_LABEL, KEYS_LABEL
+from metalswarm.model.node import Role
 from metalswarm.settings.access import Access
 from metalswarm.settings.codec import LOCAL
 from metalswarm.settings.sections.swarm import Identity, SwarmSpec
-from metalswarm.settings.spec import HOST_LABEL, EngineRule, Fleet, OnStuck
-from metalswarm.swarm.plan import BirthRecord, Role
-
-NAMESPACE = "com.docker.stack.namespace"
-"""Label of every object of a Docker stack, with the stack's name."""
-
-OWNER_LABEL = "metalswarm.stack"
-"""Label of every Docker object that these settings have created, with `project/stack` as its value."""
+from metalswarm.settings.spec import EngineRule, Fleet, OnStuck
+from metalswarm.swarm.plan import BirthRecord
 
 
 @dataclass(frozen=True)
@@ -202,19 +198,13 @@ class SwarmRecord(Protocol):
         """Return the IDs of the images that every host gets when it joins, by name."""
 
 
-# Availability of a node before Metalswarm drained it for its removal.
-DRAINED_LABEL = "metalswarm.drained"
-# Names of the labels from the settings. They show which labels to delete after a change of the settings.
-_KEYS_LABEL = "metalswarm.labels"
-
-
 def wanted_labels(wanted: Mapping[str, str], host: str) -> dict[str, str]:
     """Return our labels for the node of `host`."""
-    return {**wanted, HOST_LABEL: host, _KEYS_LABEL: ",".join(sorted(wanted))}
+    return {**wanted, HOST_LABEL: host, KEYS_LABEL: ",".join(sorted(wanted))}
 
 
 def merged_labels(found: Mapping[str, str], wanted: Mapping[str, str], host: str) -> dict[str, str]:
     """Return all labels for the node: those of Metalswarm as wanted, all others as found."""
-    ours_before = {*found.get(_KEYS_LABEL, "").split(","), HOST_LABEL, DRAINED_LABEL, _KEYS_LABEL}
+    ours_before = {*found.get(KEYS_LABEL, "").split(","), HOST_LABEL, DRAINED_LABEL, KEYS_LABEL}
     others = {key: value for key, value in found.items() if key not in ours_before}
     return {**others, **wanted_labels(wanted, host)}

@@ -9,10 +9,10 @@ from cryptography.x509.oid import NameOID
 
 from metalswarm.docker.api import DockerApi
 from metalswarm.docker.config import swarm_state
+from metalswarm.model.node import Node, Role
 from metalswarm.settings.sections.swarm import SwarmSpec
-from metalswarm.settings.spec import HOST_LABEL
 from metalswarm.ssh.session import Ssh
-from metalswarm.swarm.plan import LocalState, Role
+from metalswarm.swarm.plan import LocalState
 from metalswarm.wait import Run
 
 
@@ -36,56 +36,6 @@ class Local:
     error: str = ""
     managers: tuple[str, ...] = ()
     settings: SwarmState | None = field(default=None, compare=False)
-
-
-@dataclass(frozen=True)
-class Node:
-    """Node in the managers' list.
-
-    :ivar name: host name that its engine reports.
-    :ivar role: manager if that is its wanted role or it still has a vote in Raft.
-    :ivar voter: it has a vote in Raft.
-    :ivar reachable: the leader reaches it as a manager.
-    :ivar raft: its address as a manager; empty for workers.
-    :ivar state: ready, down, unknown or disconnected.
-    :ivar version: of `spec`; required for an update.
-    """
-
-    id: str
-    name: str
-    role: Role
-    voter: bool
-    reachable: bool
-    leader: bool
-    raft: str
-    address: str
-    state: str
-    availability: str
-    labels: Mapping[str, str]
-    version: int
-    spec: Mapping[str, Any] = field(repr=False)
-    arch: str = ""
-
-    @property
-    def ready(self) -> bool:
-        return self.state == "ready"
-
-    @property
-    def unheard(self) -> bool:
-        """True if a new leader has no connection to the node yet. The state then changes soon to ready or down."""
-        return self.state == "unknown"
-
-    @property
-    def down(self) -> bool:
-        return self.state == "down"
-
-    @property
-    def host(self) -> str:
-        """The host of the node, by its label or else by its host name."""
-        return self.labels.get(HOST_LABEL, self.name.partition(".")[0])
-
-    def is_of(self, host: str) -> bool:
-        return self.host == host
 
 
 @dataclass(frozen=True)
@@ -182,16 +132,7 @@ def observe_view(api: DockerApi, settings: SwarmState | None = None) -> View:
     :raises EngineRefused: the engine is no manager, or there is no leader.
     """
     settings = settings or SwarmState.of(api.swarm())
-    return View(settings.id, tuple(node_of(entry) for entry in api.nodes()), settings)
-
-
-def read_node(api: DockerApi, node: str) -> Node | None:
-    """Read one node from a manager, by its ID. None if it is not listed.
-
-    :raises EngineRefused: see :func:`observe_view`.
-    """
-    entry = api.node(node) if node else None
-    return node_of(entry) if entry else None
+    return View(settings.id, tuple(api.nodes()), settings)
 
 
 def _local(info: Mapping[str, Any], certificate: bytes | None = None) -> Local:
@@ -233,28 +174,6 @@ def _subject(certificate: bytes) -> tuple[str | None, str | None, str | None]:
     found = [subject.get_attributes_for_oid(oid) for oid in oids]
     name, organisation, unit = (str(names[0].value) if names else None for names in found)
     return name, organisation, unit
-
-
-def node_of(entry: Mapping[str, Any]) -> Node:
-    spec, manager = entry["Spec"], entry.get("ManagerStatus")
-    status = entry.get("Status") or {}
-    raft = manager or {}
-    return Node(
-        id=str(entry["ID"]),
-        name=str((entry.get("Description") or {}).get("Hostname", "")),
-        role=Role.MANAGER if manager or spec.get("Role") == "manager" else Role.WORKER,
-        voter=bool(manager),
-        reachable=raft.get("Reachability") == "reachable",
-        leader=bool(raft.get("Leader")),
-        raft=str(raft.get("Addr", "")),
-        address=str(status.get("Addr", "")),
-        state=str(status.get("State", "unknown")),
-        availability=str(spec.get("Availability", "")),
-        labels=dict(spec.get("Labels") or {}),
-        version=int(entry["Version"]["Index"]),
-        spec=spec,
-        arch=str(((entry.get("Description") or {}).get("Platform") or {}).get("Architecture", "")),
-    )
 
 
 class OwnEngine:

@@ -38,7 +38,7 @@ def read_used_consents(ctx: Context) -> dict[str, int]:
             host.name for host in managers if not (host.hold or host.lost or (host.bmc and is_off(ctx, host.bmc)))
         ]
         with _manager(ctx, cluster.id, running) as api:
-            labels = (api and api.swarm()["Spec"].get("Labels")) or {}
+            labels = api.swarm_labels() if api else {}
         for name, number in json.loads(labels.get(_LABEL, "{}")).get(ctx.fleet.owner, {}).items():
             used[name] = max(number, used.get(name, 0))
     return used

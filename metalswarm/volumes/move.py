@@ -9,7 +9,6 @@ import threading
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from operator import lt
-from typing import Any
 
 from metalswarm.actions import Action, Verb
 from metalswarm.advice import restart_docker
@@ -18,15 +17,18 @@ from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import Cancelled, HostError, MetalError
 from metalswarm.host.connection import connect_quietly
+from metalswarm.model.labels import SERVICE_LABEL
+from metalswarm.model.node import Node
+from metalswarm.model.restarts import without_next_runs
+from metalswarm.model.service import Service
+from metalswarm.model.task import Task, cause_of
+from metalswarm.model.volume import Binding
 from metalswarm.settings.sections.requirements import spell_size
 from metalswarm.swarm.supervision.scheduled import await_runs_of
-from metalswarm.swarm.tasks.listing import read_tasks, service_of
-from metalswarm.swarm.tasks.placement import NodeCandidate, Task, cause_of, fits
-from metalswarm.swarm.tasks.restarts import is_periodic, without_next_runs
 from metalswarm.volumes.backups.pins import exchange_directories
-from metalswarm.volumes.records.observe import Seen
+from metalswarm.volumes.records.observe import SwarmVolumes
 from metalswarm.volumes.records.record import Record
-from metalswarm.volumes.spec import Binding, Group
+from metalswarm.volumes.spec import Group
 from metalswarm.volumes.stock.census import take_census
 from metalswarm.volumes.stock.census_spec import DATA, Census, Copy, Kind, Marker
 from metalswarm.volumes.stock.copies import Volume, off_limits
@@ -35,12 +37,11 @@ from metalswarm.wait import Pending, wait_until
 
 # The data may grow during the move.
 _MARGIN = 1.1
-_ENDED = ("complete", "failed", "shutdown", "rejected", "orphaned", "remove")
-# Source: API reference, ContainerSpec.StopGracePeriod, in nanoseconds.
-_GRACE = 10 * 10**9
 
 
-def find_obstacle(ctx: Context, seen: Seen, census: Census, volumes: Sequence[str], source: str, target: str) -> str:
+def find_obstacle(
+    ctx: Context, seen: SwarmVolumes, census: Census, volumes: Sequence[str], source: str, target: str
+) -> str:
     """Return why volumes cannot move to a host, or an empty string."""
     if not census.is_running(target):
         return f"{target} does not answer"
@@ -72,7 +73,7 @@ def _outdated(census: Census, volumes: Sequence[str], host: str) -> list[Copy]:
     return [one for name in volumes for one in census.copies(name) if one.host == host and census.superseding(one)]
 
 
-def move(record: Record, census: Census, group: Group, volumes: Sequence[str], target: NodeCandidate) -> None:
+def move(record: Record, census: Census, group: Group, volumes: Sequence[str], target: Node) -> None:
     """Move volumes of a group that are on one host, and wait until its services run again.
 
     :raises MetalError: the services use the old host again, unless the switch was written.
@@ -160,34 +161,33 @@ def _open(ctx: Context, originals: Sequence[Volume], target: str) -> Transfer:
     return transfer
 
 
-def longest_grace(entries: Iterable[Mapping[str, Any]]) -> int:
+def longest_grace(services: Iterable[Service]) -> int:
     """Return the seconds after which Swarm has stopped or killed the containers of all these services."""
-    specs = (entry["Spec"]["TaskTemplate"]["ContainerSpec"] for entry in entries)
-    return max((int(spec.get("StopGracePeriod") or _GRACE) // 10**9 for spec in specs), default=0)
+    return max((service.grace_seconds for service in services), default=0)
 
 
-def stop_services(record: Record, seen: Seen, volumes: Sequence[Volume]) -> None:
+def stop_services(record: Record, seen: SwarmVolumes, volumes: Sequence[Volume]) -> None:
     """Remove the labels of the volumes, and wait until no container can write to them."""
     ctx, names = record.ctx, [volume.name for volume in volumes]
     binding = seen.bindings[names[0]]
-    entries = {name: seen.entries[name] for name in seen.bound_to(names)}
-    await_runs_of(ctx, record.cluster, entries.values())
-    grace = longest_grace(entries.values())
+    services = {name: seen.by_name[name] for name in seen.bound_to(names)}
+    await_runs_of(ctx, record.cluster, services.values())
+    grace = longest_grace(services.values())
     deadline = ctx.run.deadline(ctx.fleet.deadlines.drain + grace)
     # A restore stops the services of several hosts, one host after the other.
     restored = [name for name, other in seen.bindings.items() if other.stopped and not other.target]
     record.label(without=[*names, *restored])
     node = record.ask(lambda api: api.node(binding.node))
-    if node and node["Spec"]["Availability"] == "pause":
+    if node and node.availability == "pause":
         # Swarm enforces constraints on active nodes only. Source: swarmkit, constraintenforcer.
         with DockerApi(volumes[0].ssh, timeout=deadline.seconds) as own:
             for container in own.containers():
-                if (container.get("Labels") or {}).get("com.docker.swarm.service.name") in entries:
+                if (container.get("Labels") or {}).get(SERVICE_LABEL) in services:
                     own.request("POST", f"/containers/{container['Id']}/stop", params={"t": grace})
 
     def probe() -> bool | Pending:
-        tasks = record.ask(lambda api: read_tasks(api, [entry["ID"] for entry in entries.values()]))
-        if any(task.node == binding.node and task.wanted != "shutdown" and task.state not in _ENDED for task in tasks):
+        tasks = record.ask(lambda api: api.service_tasks([service.id for service in services.values()]))
+        if any(task.node == binding.node and task.wanted != "shutdown" and not task.has_ended for task in tasks):
             return Pending("Swarm is stopping the tasks")
         # The managers list a task as rejected before its container has stopped.
         writers = sorted({name for volume in volumes for name in volume.writers().values()})
@@ -234,7 +234,7 @@ def _switched_pins(census: Census, moves: Mapping[str, Binding]) -> list[Copy]:
     return [copy for copy in copies if copy]
 
 
-def _is_used_on_several_hosts(seen: Seen, volume: str) -> bool:
+def _is_used_on_several_hosts(seen: SwarmVolumes, volume: str) -> bool:
     return any(service.obstacle not in ("", BY_HAND) and volume in service.volumes for service in seen.consumers)
 
 
@@ -303,19 +303,19 @@ def _revive(record: Record, service: str) -> None:
     """Start a service whose restart policy does not replace the stopped task."""
 
     def is_stopped(api: DockerApi) -> bool:
-        entry = api.service(service)
-        if entry is None or not service_of(entry).replicas:
+        current = api.service(service)
+        if current is None or not current.replicas:
             return False
-        tasks = read_tasks(api, [entry["ID"]])
-        return not any(task.wanted in ("ready", "running") and task.state not in _ENDED for task in tasks)
+        tasks = api.service_tasks([current.id])
+        return not any(task.is_wanted and not task.has_ended for task in tasks)
 
     if record.ask(is_stopped):
         record.restart(service)
 
 
-def _runs_of(seen: Seen, service: str) -> list[Task]:
+def _runs_of(seen: SwarmVolumes, service: str) -> Sequence[Task]:
     tasks = seen.tasks_of(service)
-    return without_next_runs(tasks) if is_periodic(seen.entries[service]) else tasks
+    return without_next_runs(tasks) if seen.by_name[service].is_periodic else tasks
 
 
 def await_running(record: Record, services: Collection[str], host: str) -> None:
@@ -327,8 +327,8 @@ def await_running(record: Record, services: Collection[str], host: str) -> None:
         waiting = [
             f"{name}: {cause_of(task for task in seen.tasks_of(name) if task.node in ('', node.id)) or 'starting'}"
             for name in services
-            if node and name in seen.entries and (service := service_of(seen.entries[name])).replicas
-            if node.open and fits(service, node)
+            if node and name in seen.by_name and (service := seen.by_name[name]).replicas
+            if node.open and service.fits(node)
             if not any(
                 task.node == node.id and task.state in ("running", "complete") for task in _runs_of(seen, name)[-1:]
             )

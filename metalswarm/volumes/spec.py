@@ -1,39 +1,11 @@
-"""Bindings of volumes, and the hosts that may have them."""
+"""Groups of volumes, and the hosts that may have them."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from metalswarm.compose.services.volumes import Consumer
-from metalswarm.compose.syntax.constraints import read_constraint
-from metalswarm.swarm.tasks.placement import NodeCandidate
-
-
-@dataclass(frozen=True)
-class Binding:
-    """The record of one volume. A single write of it switches the current copy.
-
-    :ivar host: has the current copy.
-    :ivar node: ID of that host's node. With another ID, the host may have been reinstalled.
-    :ivar stale: hosts on which release 0.3 has left an outdated or incomplete copy.
-    :ivar target: host to which a move has begun, until the switch.
-    :ivar source: host from which the volume came, from the switch until `host` has renamed its directory.
-    :ivar stopped: services that a move stops, until they have a task again.
-    :ivar copy: ID in the marker of the current copy; empty if it has none yet.
-    :ivar abandoned: hosts whose copy is given up, until they answer and it is set aside.
-    """
-
-    host: str
-    node: str = ""
-    stale: tuple[str, ...] = ()
-    target: str = ""
-    source: str = ""
-    stopped: tuple[str, ...] = ()
-    copy: str = ""
-    abandoned: tuple[str, ...] = ()
-
-    @property
-    def is_moving(self) -> bool:
-        return bool(self.target or self.source or self.stopped)
+from metalswarm.model.constraints import read_constraint
+from metalswarm.model.node import Node
 
 
 @dataclass(frozen=True)
@@ -75,7 +47,7 @@ class Host:
     """
 
     name: str
-    node: NodeCandidate | None = None
+    node: Node | None = None
     facts: Mapping[str, str] = field(default_factory=dict)
     keeps: bool = True
     takes: bool = False

@@ -28,6 +28,7 @@ from metalswarm.context import Context
 from metalswarm.docker.engine import ensure_engine
 from metalswarm.docker.spec import EngineResult, EngineSpec
 from metalswarm.errors import MetalError
+from metalswarm.model.node import Role
 from metalswarm.settings.access import Access
 from metalswarm.settings.load import load_fleet
 from metalswarm.settings.secrets.credentials import Credentials
@@ -47,7 +48,7 @@ from metalswarm.settings.spec import (
 )
 from metalswarm.ssh.session import Ssh
 from metalswarm.stackengine.spec import ManagerNodeSpec
-from metalswarm.swarm.plan import BirthRecord, Role
+from metalswarm.swarm.plan import BirthRecord
 from metalswarm.swarm.spec import NodeSpec
 from metalswarm.wait import Run
 

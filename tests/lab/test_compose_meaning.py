@@ -14,7 +14,7 @@ from tests.lab.test_compose import lab, running, stack, tasks
 __all__ = ["lab", "stack"]
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
-COVERS = ("metalswarm/compose", "metalswarm/swarm/tasks/restarts.py")
+COVERS = ("metalswarm/compose", "metalswarm/model/restarts.py")
 
 SERVE = "exec /bin/busybox httpd -f -p 80 -h /www"
 KEY = "-----BEGIN PRIVATE KEY-----\ntests-only\n-----END PRIVATE KEY-----"

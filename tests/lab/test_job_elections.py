@@ -12,7 +12,7 @@ from tests.lab.stack import LabStack
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
-COVERS = ("metalswarm/cluster/job.py", "metalswarm/deployment/jobs.py")
+COVERS = ("metalswarm/model/service.py", "metalswarm/deployment/jobs.py")
 
 HOSTS = ("n1", "n2", "n3")
 SHOP = """

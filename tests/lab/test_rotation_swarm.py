@@ -48,10 +48,7 @@ def roots(rack: Rack) -> dict[str, str]:
     with DockerApi(rack.ssh("n1")) as api:
         nodes = api.nodes()
         shared = api.swarm()["TLSInfo"]["TrustRoot"]
-    return {
-        "": shared,
-        **{node["Description"]["Hostname"]: node["Description"]["TLSInfo"]["TrustRoot"] for node in nodes},
-    }
+    return {"": shared, **{node.name: node.tls["TrustRoot"] for node in nodes}}
 
 
 def ready(rack: Rack) -> list[str]:

@@ -17,7 +17,7 @@ import yaml
 
 from lab.api import Lab
 from metalswarm.compose.syntax.names import secret_name
-from metalswarm.swarm.spec import OWNER_LABEL
+from metalswarm.model.labels import OWNER_LABEL
 from tests.lab.labs import small_lab
 from tests.lab.stack import IMAGE, SEED, LabStack, busybox_image, warnings
 from tests.waiting import wait_for

@@ -11,12 +11,13 @@ import pytest
 
 from metalswarm.docker.config import tls_context
 from metalswarm.errors import Cancelled, ClusterError, PlanRefused
+from metalswarm.model.node import Role
 from metalswarm.pki.authority import Authority
 from metalswarm.swarm.managers import observe_node
 from metalswarm.swarm.membership.gates import wait_formed
 from metalswarm.swarm.membership.join import ensure_node
 from metalswarm.swarm.membership.leave import remove_node
-from metalswarm.swarm.plan import BirthRecord, Role
+from metalswarm.swarm.plan import BirthRecord
 from metalswarm.swarm.spec import NodeResult, NodeSpec
 from metalswarm.wait import Run
 from tests.lab.fleets import SEED, MemoryRecord, Rack, reinstall, together

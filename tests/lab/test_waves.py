@@ -134,14 +134,14 @@ def sampled(rack: Rack) -> Iterator[Samples]:
             ssh = ctx.ssh.connect(rack.access(name), deadline=ctx.run.deadline(2))
             with DockerApi(ssh, timeout=3) as api:
                 nodes = observe_view(api).nodes
-                (service,) = api._list("/services")
-                tasks = api.running_tasks(service["ID"])
+                (service,) = api.services()
+                tasks = api.running_tasks(service.id)
         except MetalError, EngineRefused, EngineSilent:
             return False
         # A new leader calls nodes unknown until it has heard of them; that takes nobody away.
         away = (n for n in nodes if not (n.ready or n.unheard) or n.availability != "active")
         samples.away.append(frozenset(n.name for n in away))
-        samples.running.append(sum(task["Status"]["State"] == "running" for task in tasks))
+        samples.running.append(sum(task.state == "running" for task in tasks))
         return True
 
     def watch() -> None:

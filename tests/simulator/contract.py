@@ -16,6 +16,9 @@ from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineRefused
 from metalswarm.errors import HostError
 from metalswarm.host.connection import connect_quietly
+from metalswarm.model.node import Node
+from metalswarm.model.service import Service
+from metalswarm.model.task import Task
 from metalswarm.volumes.stock.census_spec import DATA, Kind, Marker, Stock
 from metalswarm.volumes.stock.copies import Volume, read_stock
 from metalswarm.volumes.stock.transfer import Paths, Transfer, end_transfer
@@ -98,7 +101,7 @@ class Cluster(ABC):
     def constrain(self, name: str, *constraints: str) -> None:
         self.edit(self.service(name), lambda spec: spec["TaskTemplate"]["Placement"].update(Constraints=constraints))
 
-    def tasks(self, name: str) -> list[Any]:
+    def tasks(self, name: str) -> list[Task]:
         id_ = self.service(name).rpartition("/")[2]
         with self.api() as api:
             return api.service_tasks([id_])
@@ -114,21 +117,20 @@ class Cluster(ABC):
         """Return the task that runs on a host, once both the host and the managers say so."""
 
         def probe() -> str:
-            running = (one["ID"] for one in self.tasks(name) if one["Status"]["State"] == "running")
+            running = (task.id for task in self.tasks(name) if task.state == "running")
             return next((one for one in running if one != after and one in self.containers(name, host)), "")
 
         return self.wait(f"{name} runs on {host}", probe)
 
     def await_pending(self, name: str) -> None:
         def probe() -> bool:
-            states = (one["Status"] for one in self.tasks(name) if one["DesiredState"] == "running")
-            return any(one["State"] == "pending" and "no suitable node" in one.get("Err", "") for one in states)
+            return any(task.wanted == "running" and task.is_homeless for task in self.tasks(name))
 
         self.wait(f"{name} has no suitable node", probe)
         self.wait(f"{name} has stopped", lambda: not any(self.containers(name, host) for host in WORKERS))
 
     def still_runs(self, name: str, host: str, task: str) -> bool:
-        states = [(one["ID"], one["DesiredState"], one["Status"]["State"]) for one in self.tasks(name)]
+        states = [(one.id, one.wanted, one.state) for one in self.tasks(name)]
         return states == [(task, "running", "running")] and self.containers(name, host) == [task]
 
     def on(self, host: str) -> Volume:
@@ -156,8 +158,8 @@ class Cluster(ABC):
 
     def remove_services(self) -> None:
         with self.api() as api:
-            for entry in api.services():
-                api.service_remove(entry["ID"])
+            for service in api.services():
+                api.service_remove(service.id)
 
     @contextmanager
     def cleaned_up(self) -> Iterator[Cluster]:
@@ -228,7 +230,7 @@ def removing_a_label_stops_a_constrained_task_unless_the_node_is_paused(cluster:
     cluster.unlabel("n2")
     cluster.unlabel("n3")
     cluster.await_pending("witness")
-    assert "rejected" in [one["Status"]["State"] for one in cluster.tasks("witness")]
+    assert "rejected" in [one.state for one in cluster.tasks("witness")]
     assert cluster.still_runs("db", "n2", task)
     cluster.set_node("n2")
     cluster.await_pending("db")
@@ -297,15 +299,15 @@ def with_stop_first_the_old_container_ends_before_the_new_one_starts(cluster: Cl
 def an_update_with_an_outdated_version_is_refused(cluster: Cluster) -> None:
     cluster.deploy(idle=_idle(_ON_N2, replicas=0))
     updates = {
-        cluster.node("n2"): lambda api, id_, *rest: api.node_update(id_, *rest),
-        cluster.service("idle"): lambda api, id_, *rest: api.service_update(id_, *rest),
-        "/swarm": lambda api, _, *rest: api.swarm_update(*rest),
+        cluster.node("n2"): lambda api, old: api.node_update(Node.of(old), old["Spec"]),
+        cluster.service("idle"): lambda api, old: api.service_update(Service.of(old)),
+        "/swarm": lambda api, old: api.swarm_update(old["Version"]["Index"], old["Spec"]),
     }
     for path, update in updates.items():
         old = cluster.get(path)
         cluster.edit(path, lambda spec: spec.update(Labels={**(spec.get("Labels") or {}), "newer": cluster.name}))
         with cluster.api() as api, pytest.raises(EngineRefused) as refused:
-            update(api, old["ID"], old["Version"]["Index"], old["Spec"])
+            update(api, old)
         assert refused.value.is_outdated
         assert cluster.get(path)["Spec"]["Labels"]["newer"] == cluster.name
 
@@ -319,9 +321,9 @@ def no_container_starts_on_a_volume_without_data_until_it_is_reopened(cluster: C
     rows = cluster.rows("n2")
     volume.rename(DATA, Kind.STALE)
     cluster.deploy(db=_db(_ON_N2))
-    failed = cluster.wait("a task fails", lambda: [one for one in cluster.tasks("db") if one["Status"].get("Err")])
-    assert failed[0]["Status"]["State"] == "failed"
-    assert f"{cluster.volume}/_data: no such file or directory" in failed[0]["Status"]["Err"]
+    failed = cluster.wait("a task fails", lambda: [one for one in cluster.tasks("db") if one.message])
+    assert failed[0].state == "failed"
+    assert f"{cluster.volume}/_data: no such file or directory" in failed[0].message
     assert volume.writers() == {}
     assert cluster.copies("n2") == {Kind.STALE: (True, None)}
     volume.reopen()

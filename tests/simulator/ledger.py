@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 from metalswarm.actions import Action, Verb
 from metalswarm.cluster.rollout_state.disrupt import DRAINED_NOTE
 from metalswarm.compose.services.image_volumes import named_in
-from metalswarm.compose.services.volumes import VOLUME_LABEL
-from metalswarm.deployment.objects import mounts_of
+from metalswarm.model.labels import VOLUME_LABEL
+from metalswarm.model.service import Service
 from metalswarm.volumes.decisions.snapshots import restored_from
 from metalswarm.volumes.stock.census_spec import series_of
 from tests.simulator.hosts import DATA, Container, Directory, Host
@@ -244,7 +244,7 @@ class Ledger:
                 continue
             where = f"{container.service} with {volume} on {host.name}"
             writers = (other for other in host.containers.values() if directory in other.mounts.values())
-            mounts = mounts_of({"Spec": {"TaskTemplate": container.template}})
+            mounts = Service("", {"TaskTemplate": container.template}).mounts
             is_shared = any(mount.source == volume and mount.is_shared for mount in mounts)
             if not is_shared and any(writer.single for writer in writers):
                 self.report("two containers write one volume", where)
@@ -349,7 +349,7 @@ class Ledger:
             entry = world.swarm.service(service)
             ends = [Action(verb, "blue", service) for verb in (Verb.OUTAGE, Verb.REMOVE_SERVICE)]
             is_named = any(one.covers(end) for one in command.actions for end in ends)
-            is_named |= bool(entry and named_in(mounts_of(entry)) and command.says(_DECLARED, service))
+            is_named |= bool(entry and named_in(Service.of(entry).mounts) and command.says(_DECLARED, service))
             if not is_named and _is_promised(entry):
                 self.report("an outage that the preview did not name", service)
         command.serving = running

@@ -4,7 +4,8 @@ import json
 import shutil
 from dataclasses import replace
 
-from metalswarm.compose.services.volumes import VOLUME_LABEL, with_volumes
+from metalswarm.model.constraints import with_volumes
+from metalswarm.model.labels import VOLUME_LABEL
 from metalswarm.swarm.spec import WITNESS_FILE
 from tests.simulator.simulation import Simulation
 

@@ -2,7 +2,7 @@
 
 from typing import TYPE_CHECKING, Any
 
-from metalswarm.compose.services.min_replicas import MIN_REPLICAS
+from metalswarm.model.labels import MIN_REPLICAS
 
 if TYPE_CHECKING:
     from tests.simulator.hosts import Host

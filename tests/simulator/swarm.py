@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from functools import cache, lru_cache
 from typing import TYPE_CHECKING, Any
 
-from metalswarm.swarm.spec import OWNER_LABEL
+from metalswarm.model.labels import OWNER_LABEL
 from tests.simulator.hosts import DATA, Container, Directory, Host
 from tests.simulator.one_writer import must_wait
 from tests.simulator.replicated import CATCH_UP_SECONDS, CLONE_SECONDS, SERVICE, VOLUME

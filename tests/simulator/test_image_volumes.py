@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from metalswarm.deployment.objects import mounts_of
+from metalswarm.model.service import Service
 from tests.simulator.edits import WEB
 from tests.simulator.hosts import DATA
 from tests.simulator.test_guards import start as start  # the fixture
@@ -42,7 +42,7 @@ def rows(user, volume=VOLUME):
 
 
 def mounted(user):
-    return {mount.target: mount.source for mount in mounts_of(user.world.swarm.service(SERVICE))}
+    return {mount.target: mount.source for mount in Service.of(user.world.swarm.service(SERVICE)).mounts}
 
 
 def preview(user):

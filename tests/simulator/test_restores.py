@@ -10,8 +10,7 @@ import typer
 
 from metalswarm.actions import Action, Verb
 from metalswarm.cli import volume_backups
-from metalswarm.compose.services.volumes import VOLUME_LABEL
-from metalswarm.swarm.spec import OWNER_LABEL
+from metalswarm.model.labels import OWNER_LABEL, VOLUME_LABEL
 from tests.simulator.hosts import DATA
 from tests.simulator.ledger import Command
 from tests.simulator.simulation import database

@@ -22,6 +22,7 @@ from metalswarm.consul.spec import MemberSpec
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault
 from metalswarm.locks import timeout
+from metalswarm.model.node import Role
 from metalswarm.settings.access import BmcAddress, BmcProtocol
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.sections.artifact import Artifact
@@ -36,7 +37,6 @@ from metalswarm.stackengine.spec import ManagerNodeSpec
 from metalswarm.swarm.membership import join as node
 from metalswarm.swarm.membership import leave
 from metalswarm.swarm.membership import leave as left
-from metalswarm.swarm.plan import Role
 from metalswarm.swarm.spec import NodeSpec
 from metalswarm.swarm.supervision import maintain as rotate
 from metalswarm.wait import LOOK_SECONDS, Deadline, Run

@@ -10,6 +10,7 @@ from metalswarm.commands.adopt.observe import ClusterState, ConsulState, HostSta
 from metalswarm.commands.adopt.refusals import refuse_foreign, refuse_names, refuse_other_cluster
 from metalswarm.compose.syntax.names import HTTPS, PORTAINER, WORKLOADS
 from metalswarm.docker.limits import with_limits
+from metalswarm.model.labels import KEYS_LABEL
 from metalswarm.settings.access import with_port
 from metalswarm.settings.checking.exposure import is_public
 from metalswarm.settings.checking.networks import overlays, parse_address
@@ -25,7 +26,6 @@ from metalswarm.settings.values.identifiers import serial_key, uuid_key
 # Keys of daemon.json that may contain a login. They are not copied into the settings.
 _PRIVATE = ("log-opts", "proxies", "http-proxy", "https-proxy", "cluster-store-opts", "runtimes")
 _KEYS_OF_STACKS = {HTTPS: "https", PORTAINER: "manager", WORKLOADS: "workloads"}
-_OWN_LABELS = "metalswarm.labels"
 
 
 def docker_part(state: ClusterState, notes: list[str]) -> dict[str, Any]:
@@ -191,7 +191,7 @@ def _generation(host: HostState, known: HostFacts | None) -> int:
 
 def _labels(host: HostState) -> dict[str, str]:
     """Return the labels that came from Metalswarm's settings. Other labels stay on the node."""
-    keys = [key for key in host.node.labels.get(_OWN_LABELS, "").split(",") if key]
+    keys = [key for key in host.node.labels.get(KEYS_LABEL, "").split(",") if key]
     return {key: host.node.labels[key] for key in keys if key in host.node.labels}
 
 

@@ -31,6 +31,7 @@ from metalswarm.host.connection import connect
 from metalswarm.host.service import restart, start, stop
 from metalswarm.machine.identity import refuse_other_machine
 from metalswarm.machine.observe import own_power
+from metalswarm.model.node import Role
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.access import with_port
 from metalswarm.settings.spec import ClusterSpec
@@ -40,7 +41,7 @@ from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.membership.engine import control_listen, leave
 from metalswarm.swarm.membership.join import ensure_node
 from metalswarm.swarm.membership.nodes import prune
-from metalswarm.swarm.plan import LocalState, Role
+from metalswarm.swarm.plan import LocalState
 from metalswarm.swarm.record import ReachedRecord
 from metalswarm.swarm.spec import NodeSpec
 from metalswarm.swarm.state import View, observe_local, observe_view

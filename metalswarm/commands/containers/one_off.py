@@ -11,7 +11,6 @@ from metalswarm.commands.containers.listing import DOCKER, Container, Listing
 from metalswarm.commands.containers.one_off_plan import (
     BASH,
     Request,
-    abandoned,
     choose_node,
     command_of,
     one_off_spec,
@@ -20,17 +19,17 @@ from metalswarm.commands.containers.one_off_plan import (
 )
 from metalswarm.consul.connect import reachable_hosts
 from metalswarm.context import Context
-from metalswarm.deployment.images import image_of
-from metalswarm.deployment.objects import Entry, id_of
 from metalswarm.docker.registry import registry_login
 from metalswarm.errors import ClusterError, MetalError
 from metalswarm.host.connection import connect
+from metalswarm.model.service import Service
 from metalswarm.swarm.managers import open_manager
+from metalswarm.swarm.tasks.one_offs import abandoned_runs
 from metalswarm.wait import Pending, wait_until
 
 
 @contextmanager
-def one_off(ctx: Context, cluster: str, listing: Listing, service: Entry, request: Request) -> Iterator[Execution]:
+def one_off(ctx: Context, cluster: str, listing: Listing, service: Service, request: Request) -> Iterator[Execution]:
     """Keep a new container of a service during the block, and yield the command for it."""
     node = choose_node(listing, service, reachable_hosts(ctx, ctx.fleet.clusters[cluster].hosts))
     ssh = connect(ctx, node.host)
@@ -39,9 +38,9 @@ def one_off(ctx: Context, cluster: str, listing: Listing, service: Entry, reques
         ctx.run.progress(f"mounted read-only: {', '.join(data)}. If a second writer is safe, use --write-volumes")
     try:
         with open_manager(ctx, cluster) as (manager, _):
-            for leftover in abandoned(listing):
-                manager.service_remove(id_of(leftover))
-            manager.service_create(spec, registry_login(ctx, image_of(service)))
+            for leftover in abandoned_runs(listing):
+                manager.service_remove(leftover.id)
+            manager.service_create(spec, registry_login(ctx, service.image))
         container = _await_container(ctx, cluster, spec["Name"])
         for port in request.ports:
             ctx.run.progress(f"port {port.target} is published on {node.host} as {port.published}/{port.protocol}")
@@ -59,7 +58,7 @@ def _await_container(ctx: Context, cluster: str, name: str) -> Container:
     def probe() -> Container | Pending:
         with open_manager(ctx, cluster) as (manager, _):
             listing = Listing.read(manager)
-        containers = listing.containers(*(service for service in listing.services if service["Spec"]["Name"] == name))
+        containers = listing.containers(*(service for service in listing.services if service.name == name))
         if not containers:
             return Pending("no task yet")
         container = containers[0]

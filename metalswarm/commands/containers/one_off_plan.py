@@ -11,15 +11,14 @@ from dataclasses import dataclass, field
 from pathlib import PurePosixPath
 from typing import Any
 
-from metalswarm.cluster.job import JOB_LABEL
 from metalswarm.commands.containers.listing import Listing
 from metalswarm.compose.services.volumes import is_system_path
-from metalswarm.deployment.objects import Entry, name_of, networks_of
 from metalswarm.errors import ClusterError, InputError
 from metalswarm.host.script import HostScript
-from metalswarm.swarm.tasks.listing import service_of
-from metalswarm.swarm.tasks.one_offs import ONE_OFF_LABEL, has_ended, is_one_off
-from metalswarm.swarm.tasks.placement import NodeCandidate, fits
+from metalswarm.model.entries import Entry, part
+from metalswarm.model.labels import JOB_LABEL, ONE_OFF_LABEL
+from metalswarm.model.node import Node
+from metalswarm.model.service import Service
 
 BASH = "/bin/bash"
 _IDLE = HostScript.load("metalswarm.commands.containers", "idle.sh")
@@ -58,12 +57,12 @@ class Request:
     ports: Sequence[Port] = ()
 
 
-def choose_node(listing: Listing, service: Entry, reachable: Sequence[str]) -> NodeCandidate:
+def choose_node(listing: Listing, service: Service, reachable: Sequence[str]) -> Node:
     """Prefer the node of the service's latest task, which has its image and its data."""
-    nodes = [node for node in listing.nodes if node.open and node.host in reachable and fits(service_of(service), node)]
+    nodes = [node for node in listing.nodes if node.open and node.host in reachable and service.fits(node)]
     if not nodes:
         raise ClusterError(
-            f"no available host meets the constraints of service {name_of(service)}",
+            f"no available host meets the constraints of service {service.name}",
             next_step="run `metalswarm status`, which names the cause",
         )
     ranks = sorted((other.is_running, other.task.created, other.task.node) for other in listing.containers(service))
@@ -71,42 +70,38 @@ def choose_node(listing: Listing, service: Entry, reachable: Sequence[str]) -> N
     return max(nodes, key=lambda node: latest.get(node.id, 0))
 
 
-def written_data(service: Entry) -> list[str]:
+def written_data(service: Service) -> list[str]:
     """Return the volumes and host paths that a service can write to."""
-    return [
-        mount["Source"]
-        for mount in _container(service).get("Mounts", ())
-        if mount.get("Source") and not mount.get("ReadOnly") and not is_system_path(mount["Source"])
-    ]
+    written = (mount.source for mount in service.mounts if mount.source and not mount.read_only)
+    return [source for source in written if not is_system_path(source)]
 
 
-def one_off_spec(service: Entry, request: Request, node: str, suffix: str, ldd: str) -> dict[str, Any]:
+def one_off_spec(service: Service, request: Request, node: str, suffix: str, ldd: str) -> dict[str, Any]:
     """Return a copy of a service that gets none of its requests: without its ports, aliases, host name or labels.
 
     :param ldd: output of `ldd` for bash on that node.
     """
-    template = service["Spec"]["TaskTemplate"]
     ports = [
         {"PublishedPort": port.published, "TargetPort": port.target, "Protocol": port.protocol, "PublishMode": "host"}
         for port in request.ports
     ]
     return {
-        "Name": f"{name_of(service)[:50]}-run-{suffix}",
-        "Labels": {ONE_OFF_LABEL: name_of(service)},
+        "Name": f"{service.name[:50]}-run-{suffix}",
+        "Labels": {ONE_OFF_LABEL: service.name},
         "Mode": {"Replicated": {"Replicas": 1}},
         "EndpointSpec": {"Mode": "dnsrr", **({"Ports": ports} if ports else {})},
         "TaskTemplate": {
             "ContainerSpec": _idle_container(service, request, re.findall(r"(/\S+) \(0x", ldd)),
-            "Networks": [{"Target": network} for network in sorted(networks_of(service))],
-            "Placement": {"Constraints": [*service_of(service).constraints, f"node.id == {node}"]},
-            "Resources": {"Limits": template.get("Resources", {}).get("Limits")},
+            "Networks": [{"Target": network} for network in sorted(service.networks)],
+            "Placement": {"Constraints": [*service.constraints, f"node.id == {node}"]},
+            "Resources": {"Limits": part(service.template, "Resources").get("Limits")},
             "RestartPolicy": {"Condition": "none"},
         },
     }
 
 
-def _idle_container(service: Entry, request: Request, libraries: Sequence[str]) -> dict[str, Any]:
-    original = _container(service)
+def _idle_container(service: Service, request: Request, libraries: Sequence[str]) -> dict[str, Any]:
+    original = service.container
     protected = () if request.write_volumes else written_data(service)
     mounts = [
         {**mount, "ReadOnly": True} if mount.get("Source") in protected else mount
@@ -130,12 +125,12 @@ def _idle_container(service: Entry, request: Request, libraries: Sequence[str]) 
     }
 
 
-def command_of(service: Entry, image: Entry, request: Request) -> list[str]:
+def command_of(service: Service, image: Entry, request: Request) -> list[str]:
     """Return entrypoint and command, by Compose's rules: a new entrypoint drops the command that came with the old.
 
     :param image: its configuration.
     """
-    container = _container(service)
+    container = service.container
     if request.entrypoint is not None:
         entrypoint, usual = _split(request.entrypoint), None
     elif container.get("Command"):
@@ -154,17 +149,7 @@ def _split(entrypoint: str) -> list[str]:
         raise InputError([f"--entrypoint = {entrypoint}: {error}; allowed: words as in a shell"]) from None
 
 
-def variables_of(service: Entry, image: Entry, request: Request) -> dict[str, str]:
+def variables_of(service: Service, image: Entry, request: Request) -> dict[str, str]:
     """Return the variables that the command has in addition to those of the waiting task."""
-    settings = (text.partition("=") for text in (*(image.get("Env") or ()), *_container(service).get("Env", ())))
+    settings = (text.partition("=") for text in (*(image.get("Env") or ()), *service.container.get("Env", ())))
     return {**{name: value for name, _, value in settings if name == _PRELOAD}, **request.variables}
-
-
-def abandoned(listing: Listing) -> list[Entry]:
-    """Return the one-off services that have ended after their workstation lost the connection."""
-    return [service for service in listing.services if is_one_off(service) and has_ended(service, listing.tasks)]
-
-
-def _container(service: Entry) -> Entry:
-    container: Entry = service["Spec"]["TaskTemplate"]["ContainerSpec"]
-    return container

@@ -14,7 +14,6 @@ from metalswarm.parallel import in_parallel
 from metalswarm.settings.spec import ClusterSpec, Fleet
 from metalswarm.ssh.session import ABSENT, READ
 from metalswarm.swarm.managers import ReachableManagers
-from metalswarm.swarm.tasks.listing import read_candidates, read_services, read_tasks
 from metalswarm.wait import LOOK_SECONDS, Pending
 
 _SSH_SECONDS = 8.0
@@ -73,11 +72,10 @@ def observe_outages(ctx: Context, fleets: Sequence[Fleet], host: str) -> list[st
         with managers.open(None) as found:
             if found is None:
                 return [f"its services are unknown: no manager of {cluster.name} answers ({managers.seen})"]
-            services, nodes = read_services(found[0]), read_candidates(found[0])
-            tasks = read_tasks(found[0], [one.id for one in services]) if services else ()
+            swarm = found[0].snapshot()
     except (HostError, ClusterError, SettingsError) as error:
         return [f"its services are unknown: {error.brief}"]
-    return list(describe_outages(host, services, tasks, nodes)) or [f"{cluster.name} has no running task on it"]
+    return list(describe_outages(host, swarm)) or [f"{cluster.name} has no running task on it"]
 
 
 def _managers(ctx: Context, cluster: ClusterSpec, host: str, system: System) -> Group:

@@ -1,10 +1,10 @@
 """Reasons against switching a server by hand, and the services that it takes down. No I/O."""
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass
 
 from metalswarm.cluster.quorum import majority
-from metalswarm.swarm.tasks.placement import NodeCandidate, Service, Task, fits
+from metalswarm.model.snapshot import Snapshot
 
 
 @dataclass(frozen=True)
@@ -67,21 +67,19 @@ def quorum_objection(host: str, system: System, group: Group) -> str:
     return ""
 
 
-def describe_outages(
-    host: str, services: Iterable[Service], tasks: Collection[Task], nodes: Sequence[NodeCandidate]
-) -> Iterator[str]:
+def describe_outages(host: str, swarm: Snapshot) -> Iterator[str]:
     """Yield a line for each service that runs on the host."""
-    own = {node.id for node in nodes if node.host == host}
-    others = [node for node in nodes if node.open and node.id not in own]
-    has_manager = any(node.role == "manager" and node.id not in own for node in nodes)
-    for service in sorted(services, key=lambda one: one.name):
-        running = [task for task in tasks if task.service == service.id and task.state == task.wanted == "running"]
+    own = {node.id for node in swarm.nodes if node.host == host}
+    others = [node for node in swarm.nodes if node.open and node.id not in own]
+    has_manager = any(node.wanted_role == "manager" and node.id not in own for node in swarm.nodes)
+    for name, service in sorted(swarm.by_name.items()):
+        running = [task for task in swarm.tasks_of(name) if task.is_serving]
         here = sum(task.node in own for task in running)
         if not here:
             continue
         if here < len(running):
-            yield f"{service.name} loses {here} of {len(running)} running tasks"
-        elif service.replicas and has_manager and any(fits(service, node) for node in others):
-            yield f"{service.name} GOES DOWN until Swarm starts it on another host"
+            yield f"{name} loses {here} of {len(running)} running tasks"
+        elif service.replicas and has_manager and any(service.fits(node) for node in others):
+            yield f"{name} GOES DOWN until Swarm starts it on another host"
         else:
-            yield f"{service.name} GOES DOWN until {host} is back"
+            yield f"{name} GOES DOWN until {host} is back"

@@ -1,30 +1,27 @@
 """The statements of all services' containers, and the containers that are stuck in their start."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from metalswarm.cluster.job import is_job
-from metalswarm.cluster.scheduled_job import schedule_of
 from metalswarm.context import Context
+from metalswarm.model.replicas import Health
+from metalswarm.model.snapshot import Snapshot
+from metalswarm.model.task import ALIVE
 from metalswarm.swarm.health.checkup import Checkup
 from metalswarm.swarm.health.containers import read_checkups
-from metalswarm.swarm.health.state import Health
 from metalswarm.swarm.redundancy.count import Redundancy
-from metalswarm.swarm.supervision.advice import SwarmServices
-from metalswarm.swarm.tasks.placement import ALIVE, Task
 
 # Docker's default time between two health checks of a starting container.
 _SAMPLE_SECONDS = 5.0
 
 
-def read_all_checkups(
-    ctx: Context, seen: SwarmServices, tasks: Mapping[str, Sequence[Task]], counts: Iterable[Redundancy]
-) -> list[Checkup]:
+def read_all_checkups(ctx: Context, swarm: Snapshot, counts: Iterable[Redundancy]) -> list[Checkup]:
     """Ask the hosts about the tasks that are meant to keep running, except those that `counts` have already."""
     known = {checkup.task: checkup for count in counts for checkup in count.checkups}
-    hosts = {node.id: node.host for node in seen.nodes if node.keeps_tasks}
-    serving = (entry["ID"] for entry in seen.entries if not (is_job(entry) or schedule_of(entry["Spec"])))
-    live = (task for id_ in serving for task in tasks.get(id_, ()) if task.wanted == "running" and task.state in ALIVE)
+    hosts = {node.id: node.host for node in swarm.nodes if node.keeps_tasks}
+    serving = (service.name for service in swarm.services if not (service.is_job or service.schedule))
+    wanted = (task for name in serving for task in swarm.tasks_of(name) if task.wanted == "running")
+    live = (task for task in wanted if task.state in ALIVE)
     asked = {task.id: hosts[task.node] for task in live if task.node in hosts and task.id not in known}
     return _with_stuck(ctx, [*known.values(), *read_checkups(ctx, asked)])
 

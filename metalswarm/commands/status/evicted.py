@@ -7,9 +7,9 @@ from metalswarm.cluster.eviction import end_eviction
 from metalswarm.cluster.verdict import Check
 from metalswarm.context import Context
 from metalswarm.machine.fencing import answers_ssh, observe_power
+from metalswarm.model.node import Node
 from metalswarm.settings.sections.fencing import Fence
 from metalswarm.settings.spec import Fleet, HostSpec
-from metalswarm.swarm.state import Node
 
 
 class SignOfLife(StrEnum):

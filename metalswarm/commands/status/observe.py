@@ -51,6 +51,8 @@ from metalswarm.docker.api import DockerApi
 from metalswarm.errors import ClusterError
 from metalswarm.features.floating.spec import candidates
 from metalswarm.features.status import ClusterView, FeatureStatus, observe_cluster_features
+from metalswarm.model.node import Node
+from metalswarm.model.task import tasks_by_service
 from metalswarm.parallel import in_background
 from metalswarm.pki.expiry import expiries_of
 from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec
@@ -59,11 +61,10 @@ from metalswarm.stackengine.ring import read_nodes
 from metalswarm.swarm.health.tasks import as_starting, describe_unlisted, find_ailing
 from metalswarm.swarm.managers import open_manager
 from metalswarm.swarm.plan import LocalState
-from metalswarm.swarm.redundancy.observe import count_replicas, minimum_of
-from metalswarm.swarm.state import Node, SwarmState, View
+from metalswarm.swarm.redundancy.observe import count_replicas
+from metalswarm.swarm.state import SwarmState, View
 from metalswarm.swarm.supervision.advice import SwarmServices, read_swarm
 from metalswarm.swarm.supervision.steady import read_clock
-from metalswarm.swarm.tasks.listing import group_tasks
 from metalswarm.swarm.tasks.task_errors import TaskErrors
 from metalswarm.volumes.inspecting.status import VolumeState, VolumeStatus, observe_volumes
 
@@ -331,18 +332,17 @@ def _read_services(
     :param stacks: Docker stacks whose services get a digest.
     """
     seen = read_swarm(api, fleet, cluster.id)
-    tasks = TaskErrors(ctx).explain(group_tasks(api, [str(entry["ID"]) for entry in seen.entries]), seen.nodes)
-    every = [task for own in tasks.values() for task in own]
-    minimums = {str(entry["Spec"]["Name"]): minimum_of(entry) for entry in seen.entries}
-    counts = count_replicas(ctx, minimums, seen.entries, every, seen.nodes)
-    checkups = read_all_checkups(ctx, seen, tasks, counts)
-    ailing = find_ailing(ctx, api, every)  # skips the tasks that the checkups have seen working
+    listed = tasks_by_service(api.service_tasks(service.id for service in seen.services))
+    seen = replace(seen, tasks=[task for own in TaskErrors(ctx).explain(listed, seen.nodes).values() for task in own])
+    counts = count_replicas(ctx, {service.name: service.minimum for service in seen.services}, seen)
+    checkups = read_all_checkups(ctx, seen, counts)
+    ailing = find_ailing(ctx, api, seen.tasks)  # skips the tasks that the checkups have seen working
     return replace(
         seen,
-        tasks={service: as_starting(own, ailing) for service, own in tasks.items()},
-        digests=digest_services(seen.entries, stacks, ctx.credentials.seed()),
+        tasks=as_starting(seen.tasks, ailing),
+        digests=digest_services(seen.services, stacks, ctx.credentials.seed()),
         unsupplied=find_missing(ctx, cluster.id, api),
-        closed_ports=port_problems(ctx, cluster.id, api, seen.entries),
+        closed_ports=port_problems(ctx, cluster.id, api, seen.services),
         redundancy={count.service.name: count for count in counts},
         unlisted=describe_unlisted(ailing),
         checkups={checkup.task: checkup for checkup in checkups},

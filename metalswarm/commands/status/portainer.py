@@ -7,9 +7,9 @@ from metalswarm.advice import UP, Problem
 from metalswarm.cluster.verdict import Check
 from metalswarm.commands.status.ask_host import try_ask
 from metalswarm.context import Context
+from metalswarm.model.node import Node
 from metalswarm.portainer.health import CONNECTED, observe_console, server_in_service
 from metalswarm.settings.spec import ClusterSpec
-from metalswarm.swarm.state import Node
 
 
 @dataclass(frozen=True)

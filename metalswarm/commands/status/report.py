@@ -16,9 +16,8 @@ from metalswarm.errors import BmcError, BmcFault, MetalError, SettingsError
 from metalswarm.host.service import UnitState
 from metalswarm.host.spec import ReadyStatus
 from metalswarm.masking import masked_output
+from metalswarm.model.node import Node, Role
 from metalswarm.settings.spec import EngineRule, HostSpec, PowerState, Purpose
-from metalswarm.swarm.plan import Role
-from metalswarm.swarm.state import Node
 
 NO_JUMP = "no jump host"
 """Power state of a host whose BMC was not asked, because its jump host has failed."""

@@ -1,26 +1,26 @@
 """Docker stacks of a cluster, compared with the settings and with what the last update has deployed."""
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Any
 
 from metalswarm.advice import UP, Problem, on_host
-from metalswarm.cluster.job import is_job
 from metalswarm.cluster.preview import names_in_short
-from metalswarm.cluster.scheduled_job import schedule_of
 from metalswarm.cluster.verdict import Check
 from metalswarm.commands.status.last_update import DeployedService
 from metalswarm.compose.syntax.names import WORKLOADS
+from metalswarm.deployment.record import stack_of
 from metalswarm.deployment.stopped import retry_command
+from metalswarm.model.replicas import Health
+from metalswarm.model.restarts import count_restarts, find_crash_loop, without_past_errors
+from metalswarm.model.service import Service
+from metalswarm.model.service_state import Phase, ServiceState, examine_service
+from metalswarm.model.snapshot import Snapshot
+from metalswarm.model.task import Task, cause_of
 from metalswarm.swarm.health.checkup import Checkup, look_into, stated_cure, with_conditions
-from metalswarm.swarm.health.state import Health
-from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
 from metalswarm.swarm.supervision.advice import SwarmServices, advise, await_swarm, missing_hosts
 from metalswarm.swarm.supervision.shortage import Shortage, find_shortage
-from metalswarm.swarm.tasks.placement import Task, cause_of
-from metalswarm.swarm.tasks.restarts import count_restarts, find_crash_loop, last_return, without_past_errors
-from metalswarm.swarm.tasks.service_state import STOPPED, Phase, ServiceState, changed_at, examine_service
 
 _CONTINUE = "run `pulumi up`, which continues or names the cause"
 
@@ -173,34 +173,29 @@ def compare_stacks(
     """
     updating, deployed = deployed is None, deployed or {}
     found: dict[str, list[ServiceStatus]] = {name: [] for name in sorted(wanted)}
-    for entry in sorted(seen.entries, key=_name):
-        if stack := _stack_of(entry):
-            status = _with_restarts(_service(entry, seen, deployed), entry, seen, now or datetime.now(UTC))
+    for _, service in sorted(seen.by_name.items()):
+        if stack := _stack_of(service):
+            status = _with_restarts(_service(service, seen, deployed), service, seen, now or datetime.now(UTC))
             status = _with_closed_ports(_with_missing_image(_with_unlisted(status, seen), seen), seen)
-            found.setdefault(stack, []).append(_with_redundancy(_with_checkups(status, entry, seen), seen))
-    for name in sorted(deployed.keys() - {_name(entry) for entry in seen.entries}):
-        # The name of a stack may have the character _ too.
-        if owners := [stack for stack in wanted if name.startswith(f"{stack}_")]:
-            found[max(owners, key=len)].append(
-                ServiceStatus(name, wanted=deployed[name].replicas or 0, by_hand="removed")
-            )
+            found.setdefault(stack, []).append(_with_redundancy(_with_checkups(status, service, seen), seen))
+    for name in sorted(deployed.keys() - seen.by_name.keys()):
+        if stack := stack_of(name, wanted):
+            found[stack].append(ServiceStatus(name, wanted=deployed[name].replicas or 0, by_hand="removed"))
     return tuple(
         StackStatus(name, cluster, tuple(services), name in wanted, updating) for name, services in found.items()
     )
 
 
-def _service(entry: Mapping[str, Any], seen: SwarmServices, deployed: Mapping[str, DeployedService]) -> ServiceStatus:
-    name = _name(entry)
-    missing = missing_hosts(entry, seen)
-    tasks = _present_tasks(entry, seen)
-    state = examine_service(entry, tasks, seen.nodes, missing)
+def _service(service: Service, seen: SwarmServices, deployed: Mapping[str, DeployedService]) -> ServiceStatus:
+    name, missing, tasks = service.name, missing_hosts(service, seen), _present_tasks(service, seen)
+    state = _examine(service, tasks, seen, missing)
     # After an update, the tasks of global services start on new hosts.
     starts = state.phase is Phase.STARTS and not state.cause and not missing
-    restarts = starts and tasks != [*seen.tasks.get(str(entry["ID"]), ())]
+    restarts = starts and tasks != [*seen.tasks_of(service.name)]
     is_changed = name in deployed and seen.digests.get(name) != deployed[name].digest
     if missing and not state.cause:
         next_step = f"{UP}: it starts the service {name} on {names_in_short(missing)}"
-    elif _has_recovered(entry, state, tasks):
+    elif _has_recovered(service, state, tasks):
         next_step = f"{UP}: it finishes the paused update of {name}. If that fails, {advise(seen, name, state.cause)}"
     elif starts or not state.problem:
         next_step = _await_start(name) if restarts else ""
@@ -215,33 +210,40 @@ def _service(entry: Mapping[str, Any], seen: SwarmServices, deployed: Mapping[st
         error="" if starts and not restarts else str(state),
         next_step=next_step,
         by_hand="changed" if is_changed else "",
-        image=str(_container(entry).get("Image") or "").partition("@")[0],
-        shortage=find_shortage(entry, tasks, seen),
-        schedule=schedule_of(entry["Spec"]),
+        image=service.image.partition("@")[0],
+        shortage=find_shortage(service, tasks, seen),
+        schedule=service.schedule,
     )
+
+
+def _examine(service: Service, tasks: Sequence[Task], swarm: Snapshot, missing: Sequence[str]) -> ServiceState:
+    state = examine_service(service, tasks, swarm.nodes, len(missing))
+    if not missing or service.has_failed_update:
+        return state
+    return replace(state, problem=f"{state.problem}, missing on {names_in_short(missing)}")
 
 
 def _await_start(name: str) -> str:
     return await_swarm(f"starting a task of {name} again")
 
 
-def _present_tasks(entry: Mapping[str, Any], seen: SwarmServices) -> list[Task]:
+def _present_tasks(service: Service, seen: SwarmServices) -> list[Task]:
     """Return a service's tasks without the errors that are over. The error that has stopped an update still counts."""
-    tasks = seen.tasks.get(str(entry["ID"]), ())
-    if is_job(entry) or (entry.get("UpdateStatus") or {}).get("State") in STOPPED:
+    tasks = seen.tasks_of(service.name)
+    if service.is_job or service.has_failed_update:
         return [*tasks]
-    started = [one for one in _checkups(entry, seen) if one.health is Health.STARTING]
+    started = [one for one in _checkups(service, seen) if one.health is Health.STARTING]
     judged = {one.task for one in started if one.is_stuck or one.condition or one.is_advancing}
     return without_past_errors(tasks, {one.task for one in started}, judged)
 
 
-def _checkups(entry: Mapping[str, Any], seen: SwarmServices) -> list[Checkup]:
-    return [seen.checkups[task.id] for task in seen.tasks.get(str(entry["ID"]), ()) if task.id in seen.checkups]
+def _checkups(service: Service, seen: SwarmServices) -> list[Checkup]:
+    return [seen.checkups[task.id] for task in seen.tasks_of(service.name) if task.id in seen.checkups]
 
 
-def _with_checkups(status: ServiceStatus, entry: Mapping[str, Any], seen: SwarmServices) -> ServiceStatus:
+def _with_checkups(status: ServiceStatus, service: Service, seen: SwarmServices) -> ServiceStatus:
     """Add the conditions that its health checks state, and the tasks that are stuck in their start."""
-    checkups = _checkups(entry, seen)
+    checkups = _checkups(service, seen)
     conditions = with_conditions(checkups)
     if not (troubled := [*conditions, *(one for one in checkups if one.is_stuck)]):
         return status
@@ -256,9 +258,9 @@ def _with_checkups(status: ServiceStatus, entry: Mapping[str, Any], seen: SwarmS
     )
 
 
-def _has_recovered(entry: Mapping[str, Any], state: ServiceState, tasks: Collection[Task]) -> bool:
+def _has_recovered(service: Service, state: ServiceState, tasks: Collection[Task]) -> bool:
     """Return True if the tasks whose failure paused an update have started since. Swarm does not resume by itself."""
-    is_paused = state.phase is Phase.FAILS and (entry.get("UpdateStatus") or {}).get("State") == "paused"
+    is_paused = state.phase is Phase.FAILS and service.update_state == "paused"
     return is_paused and state.running == state.wanted and not cause_of(tasks)
 
 
@@ -295,32 +297,15 @@ def _with_redundancy(status: ServiceStatus, seen: SwarmServices) -> ServiceStatu
     )
 
 
-def _with_restarts(
-    status: ServiceStatus, entry: Mapping[str, Any], seen: SwarmServices, now: datetime
-) -> ServiceStatus:
+def _with_restarts(status: ServiceStatus, service: Service, seen: SwarmServices, now: datetime) -> ServiceStatus:
     """Add the number of restarts, and an error if a service runs only between its crashes."""
-    tasks = seen.tasks.get(str(entry["ID"]), ())
-    status = replace(status, restarts=count_restarts(tasks, now))
-    if status.error or is_job(entry) or not any(task.state == "failed" for task in tasks):
-        return status
-    # A release may have cured earlier crashes. So may the return of another service, such as the database.
-    siblings = [other for other in seen.entries if other is not entry and _stack_of(other) == _stack_of(entry)]
-    since = max([changed_at(entry), *(last_return(seen.tasks.get(str(other["ID"]), ())) for other in siblings)])
-    if (loop := find_crash_loop(tasks, now, since, seen.tasks.values())) is None:
+    status = replace(status, restarts=count_restarts(seen.tasks_of(service.name), now.timestamp()))
+    if status.error or not (loop := find_crash_loop(service, seen, now.timestamp())):
         return status
     logs = on_host(seen.manager, f"docker service logs --tail 50 {status.name}")
     return replace(status, error=str(loop), next_step=f"correct the cause of the crashes. {logs} shows the output")
 
 
-def _container(entry: Mapping[str, Any]) -> Mapping[str, Any]:
-    return (entry["Spec"].get("TaskTemplate") or {}).get("ContainerSpec") or {}
-
-
-def _name(entry: Mapping[str, Any]) -> str:
-    return str(entry["Spec"]["Name"])
-
-
-def _stack_of(entry: Mapping[str, Any]) -> str:
-    """Return the service's Docker stack. Releases before Docker stacks gave the services of `workloads` none."""
-    labels = entry["Spec"].get("Labels") or {}
-    return str(labels.get(NAMESPACE) or (WORKLOADS if OWNER_LABEL in labels else ""))
+def _stack_of(service: Service) -> str:
+    """Return the service's Docker stack. Versions before Docker stacks gave the services of `workloads` none."""
+    return service.stack or (WORKLOADS if service.owner else "")

@@ -3,9 +3,9 @@
 from collections.abc import Collection, Iterator, Sequence
 
 from metalswarm.advice import UP, Problem, on_host
+from metalswarm.model.node import Node, Role
 from metalswarm.settings.spec import ClusterSpec, Fleet
-from metalswarm.swarm.plan import Role
-from metalswarm.swarm.state import Node, SwarmState
+from metalswarm.swarm.state import SwarmState
 
 
 def fixed_settings(cluster: ClusterSpec, swarm: SwarmState | None) -> Iterator[Problem]:

@@ -16,12 +16,13 @@ from metalswarm.compose.checking.overlay_size import check_overlay_sizes
 from metalswarm.compose.consul import PREFIX_VARIABLE, lacks_access, unset_variables
 from metalswarm.compose.generated.proxy import is_traefik
 from metalswarm.compose.services.min_replicas import check_minimum
-from metalswarm.compose.services.routes import DOMAIN
 from metalswarm.compose.source import Source
-from metalswarm.compose.syntax.constraints import Constraint, facts_of
+from metalswarm.compose.syntax.constraints import facts_of
 from metalswarm.compose.syntax.names import HTTPS
 from metalswarm.compose.syntax.objects import object_name
 from metalswarm.compose.translating.project_notes import PASSWORD, password_cure
+from metalswarm.model.constraints import Constraint
+from metalswarm.model.labels import DOMAIN
 from metalswarm.settings.checking.checks import ports_in_use
 from metalswarm.settings.checking.networks import overlays, parse_address
 from metalswarm.settings.models.features import feature_modules
@@ -150,7 +151,7 @@ def _check_room(service: CheckedService) -> None:
     if service.tasks > room:
         what = f"is more than the {len(service.fitting)} hosts that fit can run, because {why}"
         service.refuse(("deploy", "replicas"), what, f"at most {room}", value=service.tasks)
-    elif service.tasks == room and (service.deploy.get("update_config") or {}).get("order") == "start-first":
+    elif service.tasks == room and service.declared.starts_first:
         what = f"needs a host where the new task can start first, and none is free, because {why}"
         allowed = "stop-first" + (", or fewer replicas" if service.mode == "replicated" and room > 1 else "")
         service.refuse(("deploy", "update_config", "order"), what, allowed, value="start-first")

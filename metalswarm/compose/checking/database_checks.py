@@ -5,7 +5,9 @@ from pathlib import PurePosixPath
 
 from metalswarm.compose.checked import CheckedService
 from metalswarm.compose.services.databases import database_of, runs_database
-from metalswarm.compose.services.volumes import SHARED, STAYS_WITH, Mount, mounts_in
+from metalswarm.compose.services.volumes import mounts_in
+from metalswarm.model.labels import SHARED, STAYS_WITH
+from metalswarm.model.volume import Mount
 
 
 def check_shared_data(service: CheckedService) -> None:
@@ -30,7 +32,7 @@ def check_one_server(services: Iterable[CheckedService]) -> None:
 
 
 def _is_server(service: CheckedService) -> bool:
-    keeps_running = service.replicas > 0 and not service.mode.endswith("-job")
+    keeps_running = service.replicas > 0 and not service.declared.is_job
     return keeps_running and runs_database(service.settings)
 
 

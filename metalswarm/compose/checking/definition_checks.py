@@ -122,7 +122,7 @@ def _faults(service: CheckedService) -> Iterator[_Fault]:
         yield ("image",), "is not an image", "a name in small letters, like registry.example.net/shop:4", image
     if service.mode.startswith("global") and "replicas" in deploy:
         yield ("deploy", "replicas"), f"has no meaning in mode {service.mode}", "no replicas, or mode: replicated", ...
-    if service.mode.endswith("-job") and deploy.get("update_config"):
+    if service.declared.is_job and deploy.get("update_config"):
         yield ("deploy", "update_config"), "has no meaning for a job", "no update_config", ...
     if deploy.get("endpoint_mode") == "dnsrr" and any(port.get("mode") != "host" for port in service.ports):
         what, allowed = "cannot be combined with ports in ingress mode", "vip, or ports with mode: host"

@@ -4,7 +4,8 @@ from collections.abc import Sequence
 
 from metalswarm.compose.checked import CheckedService, CheckedStack
 from metalswarm.compose.services.replicas import check_replicas
-from metalswarm.compose.services.volumes import STAYS_WITH, Consumer, consumers_in
+from metalswarm.compose.services.volumes import Consumer, consumers_in
+from metalswarm.model.labels import STAYS_WITH
 
 _LABEL = ("deploy", "labels", STAYS_WITH)
 _OPT_OUT = f'`{STAYS_WITH}: ""` in `deploy.labels` of a service that may run anywhere'
@@ -39,10 +40,9 @@ def _check_replicas(service: CheckedService, consumer: Consumer) -> None:
     if not limit:
         return
     why = f"a host takes {limit} of its tasks, and all stay with {consumer.follows}"
-    starts_first = (service.deploy.get("update_config") or {}).get("order") == "start-first"
     if service.tasks > limit:
         service.refuse(("deploy", "replicas"), f"is too many: {why}", f"{limit}, or {_OPT_OUT}", value=service.tasks)
-    elif service.tasks == limit and starts_first and not consumer.exclusive:
+    elif service.tasks == limit and service.declared.starts_first and not consumer.exclusive:
         service.refuse(("deploy", "update_config", "order"), f"needs room for another task, but {why}", "stop-first")
 
 

@@ -3,14 +3,25 @@
 from collections.abc import Iterable, Iterator, Sequence
 from difflib import get_close_matches
 
-from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
 from metalswarm.compose.checked import CheckedStack
-from metalswarm.compose.services.image_volumes import FROM_IMAGE
-from metalswarm.compose.services.min_replicas import MIN_REPLICAS
-from metalswarm.compose.services.routes import CERTIFICATES, DOMAIN
-from metalswarm.compose.services.volumes import DISPOSABLE, PINNED, SHARED, STAYS_WITH
 from metalswarm.compose.syntax.document import entries
-from metalswarm.compose.syntax.names import BUILT_LABEL
+from metalswarm.model.labels import (
+    BUILT_LABEL,
+    CERTIFICATES,
+    DEFINITION,
+    DISPOSABLE,
+    DOMAIN,
+    FROM_IMAGE,
+    MIN_REPLICAS,
+    OWNER_LABEL,
+    PINNED,
+    REBALANCE_LABEL,
+    SCHEDULE_LABEL,
+    SHARED,
+    STAYS_WITH,
+    TIMEOUT_LABEL,
+    VERSION_LABEL,
+)
 
 _KNOWN = {
     "services": (
@@ -19,15 +30,15 @@ _KNOWN = {
         DOMAIN,
         MIN_REPLICAS,
         PINNED,
-        "metalswarm.rebalance",
+        REBALANCE_LABEL,
         SCHEDULE_LABEL,
         STAYS_WITH,
-        "metalswarm.timeout",
+        TIMEOUT_LABEL,
     ),
     "volumes": (DISPOSABLE, SHARED),
 }
 # Metalswarm sets these, so a file that was exported from a swarm has them.
-_GENERATED = (BUILT_LABEL, FROM_IMAGE, "metalswarm.definition", "metalswarm.stack", "metalswarm.version")
+_GENERATED = (BUILT_LABEL, FROM_IMAGE, DEFINITION, OWNER_LABEL, VERSION_LABEL)
 
 
 def check_labels(stack: CheckedStack) -> None:

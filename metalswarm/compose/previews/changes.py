@@ -7,13 +7,14 @@ from typing import Any
 
 from metalswarm.actions import Action, Line, Verb, named
 from metalswarm.cluster.preview import names_in_short
-from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
+from metalswarm.compose.previews.recorded import recorded_service, recorded_services
 from metalswarm.compose.previews.sites import Site, describe_outage, describe_removal, sites_in
 from metalswarm.compose.services.min_replicas import describe_hosts, describe_release
 from metalswarm.compose.services.routes import NETWORK
 from metalswarm.compose.services.schedules import describe_schedule
-from metalswarm.compose.services.volumes import STAYS_WITH
 from metalswarm.compose.syntax.names import WORKLOADS
+from metalswarm.model.labels import SCHEDULE_LABEL, STAYS_WITH
+from metalswarm.model.service import Service
 
 ALL_DEFAULTS = "all_defaults"
 """Key of a stack's plan. The plans of release 0.6 lack it, and some defaults that their services may have."""
@@ -162,7 +163,7 @@ class StacksUpdate:
     def _new_services(self) -> Iterator[Line]:
         services = self._new["services"]
         added = services.keys() - {*self._old["services"], *self._recreated.values()}
-        jobs = {name for name in added if str(services[name].get("deploy.mode")).endswith("-job")}
+        jobs = {name for name in added if recorded_service(name, services[name]).is_job}
         scheduled = {name for name in added if SCHEDULE_LABEL in services[name]}
         for kind, verb, names in (("service", "start", added - jobs - scheduled), ("job", "run", jobs)):
             if names:
@@ -175,9 +176,9 @@ class StacksUpdate:
         """Describe the jobs that a release waits for, and those that a repair runs."""
         for stack, plan in self.now.items():
             if stack not in released:
-                for name, service in plan.get("services", {}).items():
-                    if name in self.drifted and service["deploy.mode"].endswith("-job"):
-                        yield Line(f"job {name} runs again when it is restored")
+                for service in recorded_services({stack: plan}):
+                    if service.name in self.drifted and service.is_job:
+                        yield Line(f"job {service.name} runs again when it is restored")
             elif jobs := plan.get("awaited"):
                 yield Line(f"the release of stack {stack} waits for {_several('job', jobs)}, and stops at a failure")
             elif stack in self.last and not self._is_known(stack):
@@ -344,9 +345,9 @@ class _Service:
         """True if no task runs for some time."""
         if self.is_recreated:
             return True
-        batch, tasks = int(self._batch), self.will.get("deploy.replicas")
+        batch, tasks = self._next.parallelism, self.will.get("deploy.replicas")
         at_once = not batch or (tasks is not None and batch >= int(tasks))
-        return self._restarts and at_once and self._stops_first and not self._is_job and not self._idle
+        return self._restarts and at_once and not (self._next.starts_first or self._next.is_job or self._idle)
 
     @property
     def may_lose_tasks(self) -> bool:
@@ -361,20 +362,20 @@ class _Service:
             [port for port in side.get("ports", ()) if not port.endswith(" in host mode")]
             for side in (self.was, self.will)
         )
-        return bool(was) and bool(will) and was != will and not (self._idle or self._is_job)
+        return bool(was) and bool(will) and was != will and not (self._idle or self._next.is_job)
 
     @property
     def allows_trial(self) -> bool:
         """True if the proxy reaches its tasks, and two versions may run at once."""
         is_routed = all(NETWORK in side["networks"] for side in (self.was, self.will))
-        return is_routed and not (self._stops_first or self._idle)
+        return is_routed and self._next.starts_first and not self._idle
 
     @property
     def may_be_current(self) -> bool:
         """True if its tasks may already have all that differs between the plans."""
         others = (key for key in self.keys if key not in _UNRECORDED and not key.startswith(_OUTSIDE_TASKS))
         differs = not _UNRECORDED.isdisjoint(self.keys)
-        return self.lacks_defaults and differs and not (any(others) or self.networks or self._is_job)
+        return self.lacks_defaults and differs and not (any(others) or self.networks or self._next.is_job)
 
     def line(self, text: str, actions: Collection[Action]) -> Line:
         if not self.may_be_current:
@@ -390,7 +391,7 @@ class _Service:
         return f"a trial task of service {self.name} {runs} first, with its volumes and secrets{requests}"
 
     def describe_interruption(self, sites: Mapping[str, Site]) -> str:
-        if self._is_job:
+        if self._next.is_job:
             return f"job {self.name} runs again ({self.reasons})"
         advice = sites[self.name].advice if self.name in sites and not self.is_recreated else ""
         return (
@@ -400,7 +401,7 @@ class _Service:
     def describe_risk(self, sites: Mapping[str, Site]) -> str:
         """Return what to append to :meth:`describe` if only a label keeps a site from safe updates."""
         site = sites.get(self.name)
-        if not (site and site.unshared and self._restarts and self._stops_first) or self._idle:
+        if not (site and site.unshared and self._restarts) or self._next.starts_first or self._idle:
             return ""
         return f"; each task stops before its successor starts{site.advice}"
 
@@ -409,7 +410,7 @@ class _Service:
 
         :param deploys: the update deploys its stack.
         """
-        if self._is_job:
+        if self._next.is_job:
             # Swarm starts a job with each update of its service, also an equal one. Source: swarmkit, UpdateService.
             why = f" ({self.reasons})" if self.keys else ", as with each update of its stack"
             return f"job {self.name} runs again{why}" if deploys else ""
@@ -419,7 +420,7 @@ class _Service:
             return f"job {self.name} is updated for its next run ({self.reasons})"
         before, after = (side.get("deploy.replicas") for side in (self.was, self.will))
         if self._restarts and not self._idle:
-            pace = "all at once" if self._batch == "0" else f"{self._batch} at a time"
+            pace = f"{self._next.parallelism} at a time" if self._next.parallelism else "all at once"
             return f"tasks of service {self.name} are replaced, {pace} ({self.reasons})"
         if _CONSTRAINTS.intersection(self.keys) and not self._idle:
             return (
@@ -429,21 +430,13 @@ class _Service:
             return f"service {self.name} is scaled from {before} to {after}"
         return f"service {self.name} is updated without a restart ({self.reasons})" if self.keys else ""
 
-    @property
-    def _batch(self) -> str:
-        return str(self.will["deploy.update_config.parallelism"])
-
-    @property
-    def _stops_first(self) -> bool:
-        return bool(self.will["deploy.update_config.order"] == "stop-first")
+    @cached_property
+    def _next(self) -> Service:
+        return recorded_service(self.name, self.will)
 
     @property
     def _idle(self) -> bool:
         return self.was.get("deploy.replicas") == "0"
-
-    @property
-    def _is_job(self) -> bool:
-        return str(self.will["deploy.mode"]).endswith("-job")
 
     @property
     def _restarts(self) -> bool:

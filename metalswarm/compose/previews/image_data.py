@@ -7,8 +7,10 @@ from typing import Any
 from metalswarm.actions import Line
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.previews.changes import Plans
+from metalswarm.compose.previews.recorded import recorded_service
 from metalswarm.compose.services.image_volumes import Names
-from metalswarm.compose.services.volumes import DISPOSABLE, Consumer, is_disposable, obstacle_of
+from metalswarm.compose.services.volumes import Consumer, is_disposable, obstacle_of
+from metalswarm.model.labels import DISPOSABLE
 from metalswarm.settings.codec import decode, encode
 
 _ORDER = "deploy.update_config.order"
@@ -33,8 +35,8 @@ def _completed(plan: Mapping[str, Any], names: Names) -> Mapping[str, Any]:
 
 
 def _without_data(name: str, settings: Mapping[str, Any]) -> Consumer:
-    obstacle = obstacle_of(settings["deploy.mode"], int(settings.get("deploy.replicas", 1)), settings)
-    return Consumer(name, obstacle, constraints=tuple(settings.get("deploy.placement.constraints", ())))
+    service = recorded_service(name, settings)
+    return Consumer(name, obstacle_of(service), constraints=service.constraints)
 
 
 def describe_unasked_images(last: Plans, now: Plans) -> Iterator[Line]:

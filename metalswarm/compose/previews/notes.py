@@ -9,17 +9,11 @@ from metalswarm.compose.deployment import IGNORED
 from metalswarm.compose.services.routes import is_routed
 from metalswarm.compose.services.safe_updates import needs_long_start
 from metalswarm.compose.services.stages import Dependencies
-from metalswarm.compose.services.volumes import (
-    ONE_HOST,
-    PINNED,
-    UPDATE_KEYS,
-    consumer_in,
-    consumers_in,
-    pin_of,
-)
+from metalswarm.compose.services.volumes import ONE_HOST, consumer_in, consumers_in, pin_of
 from metalswarm.compose.source import Source
 from metalswarm.compose.syntax.document import entries
-from metalswarm.compose.syntax.service import ServiceSettings
+from metalswarm.compose.syntax.service import declared_service
+from metalswarm.model.labels import PINNED
 
 # `docker stack` has read the variables of `env_file`. Services reach each other's ports without `expose`.
 _WITHOUT_EFFECT = ("env_file", "expose")
@@ -78,11 +72,11 @@ def _long_starts(source: Source, normal: Mapping[str, Any]) -> Iterator[str]:
 
 def _data_notes(stack: str, normal: Mapping[str, Any]) -> Iterator[str]:
     for (name, service), one in zip((normal.get("services") or {}).items(), consumers_in(stack, normal), strict=True):
-        deploy = service.get("deploy") or {}
-        if one.stops_first and any((deploy.get(key) or {}).get("order") == "start-first" for key in UPDATE_KEYS):
+        declared = declared_service(name, service)
+        if one.stops_first and (declared.starts_first or declared.rollback_starts_first):
             yield f"{name} is updated stop-first, not start-first, so that two containers never write its data at once"
         paths = one.other_data
-        is_decided = ServiceSettings(service).labels.get(PINNED) in ("true", "false")
+        is_decided = declared.all_labels.get(PINNED) in ("true", "false")
         if pin_of(one.name) in one.written and one.obstacle:
             yield f"the label {PINNED} has no effect on {name} ({one.obstacle})"
         elif paths and not (one.obstacle or is_decided or any(map(ONE_HOST.match, one.constraints))):

@@ -4,7 +4,6 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
-from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
 from metalswarm.compose.builds.spec import withheld_paths
 from metalswarm.compose.builds.withholding import WITHHELD
 from metalswarm.compose.deployment import IGNORED, deployment_of
@@ -16,18 +15,11 @@ from metalswarm.compose.previews.volume_drivers import DRIVERS, driver_of
 from metalswarm.compose.services.databases import database_of
 from metalswarm.compose.services.min_replicas import minimums_in
 from metalswarm.compose.services.stages import Dependencies
-from metalswarm.compose.services.volumes import (
-    DISPOSABLE,
-    SHARED,
-    STAYS_WITH,
-    consumers_in,
-    exclusive_mounts,
-    mounts_in,
-    without_shared_label,
-)
+from metalswarm.compose.services.volumes import consumers_in, exclusive_mounts, mounts_in, without_shared_label
 from metalswarm.compose.source import Source
 from metalswarm.compose.syntax.document import entries, read_document
 from metalswarm.compose.syntax.objects import networks_in, object_name, used_networks
+from metalswarm.model.labels import DISPOSABLE, SCHEDULE_LABEL, SHARED, STAYS_WITH
 from metalswarm.settings.codec import encode
 
 _DIGITS = 10

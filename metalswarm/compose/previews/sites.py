@@ -5,9 +5,10 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from metalswarm.cluster.preview import names_in_short
-from metalswarm.compose.services.routes import CERTIFICATES, service_labels, split_list
+from metalswarm.compose.services.routes import service_labels, split_list
 from metalswarm.compose.services.stages import Dependencies
-from metalswarm.compose.services.volumes import SHARED, consumers_in, exclusive_mounts, is_pin, mounts_in
+from metalswarm.compose.services.volumes import consumers_in, exclusive_mounts, is_pin, mounts_in
+from metalswarm.model.labels import CERTIFICATES, SHARED
 
 if TYPE_CHECKING:
     from metalswarm.compose.source import Source

@@ -11,7 +11,7 @@ from metalswarm.compose.meaning import Implied, ReadAs
 from metalswarm.compose.previews.changes import Plans
 from metalswarm.compose.previews.first_start import in_same_form
 from metalswarm.compose.services.routes import NETWORK
-from metalswarm.compose.services.volumes import STAYS_WITH
+from metalswarm.model.labels import STAYS_WITH
 
 if TYPE_CHECKING:
     from metalswarm.compose.source import Source

@@ -16,9 +16,9 @@ from metalswarm.compose.projects.build_recipe import BadBuild, RecipeReader, key
 from metalswarm.compose.projects.secret_files import find_secret_files
 from metalswarm.compose.source import Source
 from metalswarm.compose.syntax.document import entries
-from metalswarm.compose.syntax.names import BUILT_LABEL, FOR_HOSTS, FOR_REGISTRY
 from metalswarm.compose.translating.project_notes import names_registry
 from metalswarm.compose.translating.translated import Translated
+from metalswarm.model.labels import BUILT_LABEL, FOR_HOSTS, FOR_REGISTRY
 
 
 def tag_built_images(

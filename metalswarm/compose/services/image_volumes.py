@@ -5,11 +5,8 @@ import re
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
-from metalswarm.compose.services.min_replicas import minimum_in
 from metalswarm.compose.services.volumes import (
-    DISPOSABLE,
     Consumer,
-    Mount,
     absolute,
     consumer_in,
     is_disposable,
@@ -18,12 +15,11 @@ from metalswarm.compose.services.volumes import (
 )
 from metalswarm.compose.syntax.objects import object_name
 from metalswarm.compose.syntax.service import ServiceSettings
-
-FROM_IMAGE = "metalswarm.from-image"
-"""Label of a volume that is in no Compose file."""
+from metalswarm.model.labels import DISPOSABLE, FROM_IMAGE
+from metalswarm.model.volume import Mount
 
 Names = Mapping[str, Mapping[str, str]]
-"""The names in Docker of such volumes, by service and by path in the container."""
+"""The names in Docker of the volumes that images declare, by service and by path in the container."""
 
 _Settings = Mapping[str, Any]
 
@@ -52,7 +48,7 @@ class StackService(ServiceSettings):
     @property
     def has_own_copies(self) -> bool:
         """True if its file asks for one task on each of several hosts, with the data of that host."""
-        return self.is_global or bool(minimum_in(self.labels))
+        return self.is_per_node or bool(self.declared.minimum)
 
     def unnamed(self, declared: Iterable[str]) -> list[str]:
         """Return the paths that would get anonymous volumes. A mount of a parent directory does not prevent one."""

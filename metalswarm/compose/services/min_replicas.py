@@ -3,28 +3,21 @@
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
-from metalswarm.compose.services.safe_updates import is_meant_to_end
-from metalswarm.compose.services.volumes import UPDATE_KEYS, Mount, exclusive_mounts, mounts_in
+from metalswarm.compose.services.volumes import UPDATE_KEYS, exclusive_mounts, mounts_in
+from metalswarm.compose.syntax.service import declared_services
+from metalswarm.model.labels import MIN_REPLICAS
+from metalswarm.model.volume import Mount
 
 if TYPE_CHECKING:
     from metalswarm.compose.checked import CheckedService
 
-MIN_REPLICAS = "metalswarm.min-replicas"
 
 _PATH = ("deploy", "labels", MIN_REPLICAS)
 
 
-def minimum_in(labels: Mapping[str, Any]) -> int:
-    """Return 0 for a service without a valid label."""
-    value = str(labels.get(MIN_REPLICAS, ""))
-    return int(value) if value.isascii() and value.isdigit() else 0
-
-
 def minimums_in(stack: str, document: Mapping[str, Any]) -> dict[str, int]:
     """Return the minimum of each service that has one, by its name in Docker."""
-    deploys = {name: service.get("deploy") or {} for name, service in (document.get("services") or {}).items()}
-    found = {f"{stack}_{name}": minimum_in(deploy.get("labels") or {}) for name, deploy in deploys.items()}
-    return {name: minimum for name, minimum in found.items() if minimum}
+    return {service.name: service.minimum for service in declared_services(stack, document) if service.minimum}
 
 
 def healthy_replicas(count: int) -> str:
@@ -38,9 +31,9 @@ def check_minimum(service: CheckedService) -> Iterator[str]:
     labels = service.deploy.get("labels") or {}
     if MIN_REPLICAS not in labels:
         return
-    if not (minimum := minimum_in(labels)):
+    if not (minimum := service.declared.minimum):
         service.refuse(_PATH, "is no number of replicas", "a whole number from 1", value=labels[MIN_REPLICAS])
-    elif is_meant_to_end(service.settings):
+    elif service.declared.is_meant_to_end:
         service.refuse(_PATH, "does not fit a service whose tasks end", "the label in a service that keeps running")
     elif service.mode == "replicated":
         _check_replicas(service, minimum)
@@ -51,15 +44,16 @@ def check_minimum(service: CheckedService) -> Iterator[str]:
         )
     if minimum:
         mounts = mounts_in(service.stack.name, service.stack.normal, service.settings)
-        for key in UPDATE_KEYS:
+        orders = service.declared.starts_first, service.declared.rollback_starts_first
+        for key, starts_first in zip(UPDATE_KEYS, orders, strict=True):
             _check_pace(service, key)
-            _check_order(service, key, mounts)
+            if starts_first:
+                _check_order(service, key, mounts)
         _check_health(service)
 
 
 def _check_order(service: CheckedService, key: str, mounts: list[Mount]) -> None:
-    has_data = any(mount.source for mount in exclusive_mounts(mounts))
-    if has_data and (service.deploy.get(key) or {}).get("order") == "start-first":
+    if any(mount.source for mount in exclusive_mounts(mounts)):
         what = "lets the old and the new container of a replica write the same data"
         service.refuse(("deploy", key, "order"), what, "stop-first", value="start-first")
 

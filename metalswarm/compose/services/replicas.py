@@ -3,17 +3,8 @@
 from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING
 
-from metalswarm.compose.services.min_replicas import MIN_REPLICAS
-from metalswarm.compose.services.volumes import (
-    DISPOSABLE,
-    PINNED,
-    SEVERAL_REPLICAS,
-    SHARED,
-    STAYS_WITH,
-    Consumer,
-    is_pin,
-    pin_of,
-)
+from metalswarm.compose.services.volumes import SEVERAL_REPLICAS, Consumer, is_pin, pin_of
+from metalswarm.model.labels import DISPOSABLE, MIN_REPLICAS, PINNED, SHARED, STAYS_WITH
 
 if TYPE_CHECKING:
     from metalswarm.compose.checked import CheckedService

@@ -6,14 +6,12 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from metalswarm.compose.services.traefik_labels import Definition, definitions_in, hosts_in
+from metalswarm.model.labels import CERTIFICATES, DOMAIN
 
 if TYPE_CHECKING:
     from metalswarm.compose.source import Source
 
 
-DOMAIN = "metalswarm.domain"
-CERTIFICATES = "metalswarm.certificates"
-"""Label with the domains for which the managers keep a certificate."""
 NETWORK = "zz-metalswarm-https"
 """Docker's DNS searches a task's networks by name. With this one last, `web` still means that of its own stack."""
 

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 from metalswarm.compose.services.routes import is_routed
 from metalswarm.compose.services.volumes import Consumer, consumers_in, exclusive_mounts, mounts_in
 from metalswarm.compose.syntax.objects import object_name, used_networks
+from metalswarm.compose.syntax.service import declared_service
 
 if TYPE_CHECKING:
     from metalswarm.compose.source import Source
@@ -65,7 +66,8 @@ def with_safe_updates(stack: str, normal: _Settings) -> dict[str, Any]:
     services = dict(normal.get("services") or {})
     for name, consumer in zip(list(services), consumers_in(stack, normal), strict=True):
         service = services[name]
-        if is_meant_to_end(service):
+        # Jobs take no update settings. In other services, Swarm takes the end of a new task for a failed update.
+        if declared_service(name, service).is_meant_to_end:
             continue
         deploy = dict(service.get("deploy") or {})
         defaults = {"delay": _delay(service), "monitor": _MONITOR}
@@ -88,14 +90,13 @@ def _delay(service: _Settings) -> str:
 
 def _with_request_defaults(service: _Settings) -> _Settings:
     """Fill in the settings with which a new task gets requests soon, and an old one finishes its requests."""
-    if is_meant_to_end(service):
+    if (declared := declared_service("", service)).is_meant_to_end:
         return service
     if is_routed(service):
         service = {"stop_grace_period": _GRACE, **service}
     check = _health_check(service)
-    starts_first = ((service.get("deploy") or {}).get("update_config") or {}).get("order") == "start-first"
     # Not for a database, whose check may pass for a moment while its image still creates the data.
-    if check.get("start_period", "0s") != "0s" and (is_routed(service) or starts_first):
+    if check.get("start_period", "0s") != "0s" and (is_routed(service) or declared.starts_first):
         service = {**service, "healthcheck": {"start_interval": _START_INTERVAL, **check}}
     return service
 
@@ -104,15 +105,6 @@ def _health_check(service: _Settings) -> _Settings:
     """Return nothing for a check that is turned off."""
     check = service.get("healthcheck") or {}
     return {} if check.get("disable") or check.get("test") == ["NONE"] else check
-
-
-def is_meant_to_end(service: _Settings) -> bool:
-    """Jobs take no update settings. In other services, Swarm takes the end of a new task for a failed update."""
-    deploy = service.get("deploy") or {}
-    policy = deploy.get("restart_policy") or {}
-    # The normal form writes a minute or more as `1m0s` or `24h0m0s`. Such a delay is a schedule.
-    is_periodic = "m" in str(policy.get("delay", "")).removesuffix("ms")
-    return str(deploy.get("mode")).endswith("-job") or policy.get("condition") == "none" or is_periodic
 
 
 def _has_exclusive_data(stack: str, normal: _Settings, service: _Settings, consumer: Consumer) -> bool:

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
-from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
+from metalswarm.model.labels import SCHEDULE_LABEL
 
 AWAITED_JOB = (
     "keeps a release from running this job, but another service waits for its completion",

@@ -4,6 +4,8 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from metalswarm.compose.syntax.service import declared_services
+
 if TYPE_CHECKING:
     from metalswarm.compose.source import Source
 
@@ -30,13 +32,11 @@ class Dependencies:
     def of(cls, source: Source, normal: Mapping[str, Any]) -> Dependencies:
         """Read them from the result of `docker stack config`."""
         services = normal.get("services") or {}
-        needs, jobs = {}, set()
+        needs = {}
         for name, service in services.items():
             needed = source.depends.get(name) or service.get("depends_on") or ()
             needs[f"{source.name}_{name}"] = frozenset(f"{source.name}_{other}" for other in services.keys() & needed)
-            if str((service.get("deploy") or {}).get("mode")).endswith("-job"):
-                jobs.add(f"{source.name}_{name}")
-        return cls(needs, frozenset(jobs))
+        return cls(needs, frozenset(job.name for job in declared_services(source.name, normal) if job.is_job))
 
     @property
     def awaited_jobs(self) -> frozenset[str]:

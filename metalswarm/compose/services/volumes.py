@@ -1,4 +1,4 @@
-"""Data that services keep on their hosts, and the constraint that binds a service to a volume."""
+"""Data that services keep on their hosts."""
 
 import posixpath
 import re
@@ -6,26 +6,16 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from metalswarm.compose.syntax.constraints import NODE_LABELS
 from metalswarm.compose.syntax.names import PORTAINER
 from metalswarm.compose.syntax.objects import object_name
-from metalswarm.compose.syntax.service import ServiceSettings
+from metalswarm.compose.syntax.service import declared_service
+from metalswarm.model.constraints import with_volumes
+from metalswarm.model.labels import DISPOSABLE, NAMESPACE, PINNED, SHARED, STAYS_WITH
+from metalswarm.model.service import Service
+from metalswarm.model.volume import Mount
 
-VOLUME_LABEL, HERE = "metalswarm.volume.", "here"
-"""Prefix and value of the label of the node that has a volume. The volume's name follows the prefix."""
 BY_HAND = "deployed by hand"
 """Obstacle of a service that is bound only when its host is drained or leaves."""
-DISPOSABLE = "metalswarm.disposable"
-"""Label of a volume. With the value `true`, its services are not bound to it.
-
-Also a label of a service, with the paths whose anonymous volumes get no name, or `true` for all.
-"""
-SHARED = "metalswarm.shared"
-"""Label of a volume. With the value `true`, two versions of a service may write it at once."""
-PINNED = "metalswarm.pinned"
-"""Label of a service. With the value `true`, it stays on its host, which has the data of its bind mounts."""
-STAYS_WITH = "metalswarm.stays-with"
-"""Label of a service. All of its replicas run on the host of the volume or pin with this name in Docker."""
 SEVERAL_REPLICAS = "several replicas"
 """Obstacle of a service that has no such label."""
 ONE_HOST = re.compile(r"\s*node\.(hostname|id|labels\.metalswarm\.host)\s*==")
@@ -34,12 +24,10 @@ UPDATE_KEYS = ("update_config", "rollback_config")
 """Keys under `deploy` with an `order`. A bound service with an exclusive volume always gets `stop-first`."""
 
 _PIN = ".pinned"
-_PREFIX = f"{NODE_LABELS}{VOLUME_LABEL}"
 NO_DATA = (
     *("/dev/", "/proc/", "/run/", "/sys/", "/var/run/", "/lib/modules/", "//"),
     *("/etc/hosts/", "/etc/localtime/", "/etc/machine-id/", "/etc/resolv.conf/", "/etc/timezone/"),
 )
-_NAMESPACE = "com.docker.stack.namespace"
 
 
 def pin_of(service: str) -> str:
@@ -60,46 +48,6 @@ def is_disposable(labels: Mapping[str, str], path: str) -> bool:
     """Return True if the labels of a service say that each task may start with an empty volume at this path."""
     value = str(labels.get(DISPOSABLE) or "")
     return value == "true" or absolute(path) in (absolute(listed) for listed in value.split(",") if listed.strip())
-
-
-def bound_volumes(constraints: Iterable[str]) -> set[str]:
-    """Return the volumes to which placement constraints bind a service."""
-    return {one.removeprefix(_PREFIX).partition("=")[0].strip() for one in constraints if one.startswith(_PREFIX)}
-
-
-def with_volumes(constraints: Iterable[str], volumes: Iterable[str] = ()) -> tuple[str, ...]:
-    """Return the user's own placement constraints, followed by one for each volume."""
-    own = (one for one in constraints if not one.startswith(_PREFIX))
-    return (*own, *(f"{_PREFIX}{name} == {HERE}" for name in sorted(volumes)))
-
-
-@dataclass(frozen=True)
-class Mount:
-    """A mount of a service, from a Compose file or from the API.
-
-    :ivar source: name of the volume in Docker, or path on the host; empty for an anonymous volume.
-    """
-
-    kind: str
-    source: str
-    target: str
-    read_only: bool = False
-    driver: str = "local"
-    options: Mapping[str, str] = field(default_factory=dict)
-    labels: Mapping[str, str] = field(default_factory=dict)
-
-    @property
-    def is_plain_volume(self) -> bool:
-        """True for a volume with a fixed name and without mount options."""
-        return self.kind == "volume" and bool(self.source) and not self.options and "{{" not in self.source
-
-    @property
-    def is_anonymous(self) -> bool:
-        return self.kind == "volume" and not self.source
-
-    @property
-    def is_shared(self) -> bool:
-        return self.labels.get(SHARED) == "true"
 
 
 @dataclass(frozen=True)
@@ -245,29 +193,25 @@ def consumers_in(stack: str, normal: Mapping[str, Any]) -> Iterator[Consumer]:
 
 
 def consumer_in(stack: str, normal: Mapping[str, Any], key: str) -> Consumer:
-    service = ServiceSettings(normal["services"][key])
-    reserved = (service.deploy.get("resources") or {}).get("reservations") or {}
-    obstacle = obstacle_of(service.mode, service.replicas, service.labels)
-    return Consumer(
-        f"{stack}_{key}",
-        obstacle,
-        constraints=with_volumes((service.deploy.get("placement") or {}).get("constraints") or ()),
-        cpus=int(float(reserved.get("cpus") or 0) * 1e9),
-        memory=int(reserved.get("memory") or 0),
-        ports=tuple(
-            f"{port['published']}/{port.get('protocol') or 'tcp'}"
-            for port in service.settings.get("ports") or ()
-            if port.get("mode") == "host" and port.get("published")
-        ),
-        tasks=1 if obstacle else max(service.replicas, 1),
-    ).mounting(mounts_in(stack, normal, service.settings), service.labels)
+    settings = normal["services"][key]
+    service = declared_service(f"{stack}_{key}", settings, stack)
+    consumer = as_consumer(service, mounts_in(stack, normal, settings), obstacle_of(service))
+    return consumer if consumer.obstacle else replace(consumer, tasks=max(service.scale, 1))
 
 
-def obstacle_of(mode: str, replicas: int, labels: Mapping[str, str]) -> str:
-    """Return why a service of a Compose file cannot be bound to a host; empty if it can."""
-    if mode.startswith("global"):
+def as_consumer(service: Service, mounts: Iterable[Mount], obstacle: str) -> Consumer:
+    cpus, memory = service.reservations
+    ports = tuple(f"{number}/{protocol}" for number, protocol in sorted(service.host_ports))
+    constraints = with_volumes(service.constraints)
+    consumer = Consumer(service.name, obstacle, constraints=constraints, cpus=cpus, memory=memory, ports=ports)
+    return consumer.mounting(mounts, service.all_labels)
+
+
+def obstacle_of(service: Service) -> str:
+    """Return why a service cannot be bound to a host; empty if it can."""
+    if service.is_per_node:
         return "global service"
-    return SEVERAL_REPLICAS if replicas > 1 and not labels.get(STAYS_WITH) else ""
+    return SEVERAL_REPLICAS if service.scale > 1 and not service.all_labels.get(STAYS_WITH) else ""
 
 
 def custom_volumes(stack: str, normal: Mapping[str, Any]) -> set[str]:
@@ -293,5 +237,5 @@ def _mount(stack: str, normal: Mapping[str, Any], given: Mapping[str, Any]) -> M
         source=object_name(stack, "volumes", source, normal),
         driver=entry.get("driver") or "local",
         options=entry.get("driver_opts") or {},
-        labels={**(entry.get("labels") or {}), **({} if entry.get("external") else {_NAMESPACE: stack})},
+        labels={**(entry.get("labels") or {}), **({} if entry.get("external") else {NAMESPACE: stack})},
     )

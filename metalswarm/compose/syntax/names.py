@@ -10,10 +10,6 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-BUILT_LABEL = "metalswarm.built"
-"""Label of built images and their services. On a service, its value tells where the image was delivered."""
-FOR_HOSTS, FOR_REGISTRY = "hosts", "registry"
-
 PORTAINER = "portainer"
 """Name of the Docker stack of the container manager Portainer."""
 PORTAINER_AGENTS = f"{PORTAINER}_agent"

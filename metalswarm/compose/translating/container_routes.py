@@ -5,9 +5,10 @@ from collections.abc import Mapping
 from typing import Any
 
 from metalswarm.compose.meaning import Implied
-from metalswarm.compose.services.routes import DOMAIN, is_routed, service_labels
+from metalswarm.compose.services.routes import is_routed, service_labels
 from metalswarm.compose.services.traefik_labels import definitions_in
 from metalswarm.compose.translating.translated import Translated
+from metalswarm.model.labels import DOMAIN
 
 _PORT = "loadbalancer.server.port"
 

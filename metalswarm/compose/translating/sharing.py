@@ -8,8 +8,10 @@ from dataclasses import dataclass
 from itertools import product
 from pathlib import PurePosixPath
 
-from metalswarm.compose.services.volumes import PINNED, Mount, is_system_path, local_device
+from metalswarm.compose.services.volumes import is_system_path, local_device
 from metalswarm.compose.translating.translated import Service
+from metalswarm.model.labels import PINNED
+from metalswarm.model.volume import Mount
 
 _DOCKER_SOCKETS = ("/var/run/docker.sock", "/run/docker.sock")
 _RUNTIME_PATH = re.compile(r"/run/.+|/dev/shm(/.+)?|.+\.sock(et)?")

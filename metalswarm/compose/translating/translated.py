@@ -6,9 +6,10 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from metalswarm.compose.meaning import Implied
-from metalswarm.compose.services.volumes import Consumer, Mount, consumer_in, mounts_in
+from metalswarm.compose.services.volumes import Consumer, consumer_in, mounts_in
 from metalswarm.compose.source import Fault
 from metalswarm.compose.syntax.service import ServiceSettings
+from metalswarm.model.volume import Mount
 from metalswarm.settings.values.keys import Path
 
 LARGEST_CONFIG = 1000 * 1024

@@ -36,7 +36,7 @@ def _own_names_in_check(service: Service) -> Iterator[str]:
 def _resolve_locally(service: Service, name: str) -> None:
     """Have Docker write a name into the container's /etc/hosts."""
     # Replicas may tell each other apart by their host names.
-    if "hostname" in service.keys or service.replicas > 1 or service.is_global:
+    if "hostname" in service.keys or service.replicas > 1 or service.is_per_node:
         service.add("extra_hosts", f"{name}:127.0.0.1")
     else:
         service.keys["hostname"] = name

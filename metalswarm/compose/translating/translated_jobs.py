@@ -3,11 +3,11 @@
 from collections.abc import Mapping
 from typing import Any
 
-from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
 from metalswarm.compose.services.databases import runs_database
-from metalswarm.compose.services.routes import DOMAIN, service_labels
+from metalswarm.compose.services.routes import service_labels
 from metalswarm.compose.services.schedules import AWAITED_JOB, is_scheduled
 from metalswarm.compose.translating.translated import Service
+from metalswarm.model.labels import DOMAIN, SCHEDULE_LABEL
 
 RESTART_CONDITIONS = {"no": "none", "always": "any", "unless-stopped": "any"}
 

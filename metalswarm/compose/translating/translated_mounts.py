@@ -5,9 +5,9 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from metalswarm.compose.services.min_replicas import MIN_REPLICAS
 from metalswarm.compose.services.volumes import is_disposable
 from metalswarm.compose.translating.translated import LARGEST_CONFIG, TOO_LARGE, Local, LocalFile, Service
+from metalswarm.model.labels import MIN_REPLICAS
 
 # Docker mounts each tmpfs like this.
 _TMPFS_DEFAULTS = ("", "rw", "noexec", "nosuid", "nodev", "mode=1777")

@@ -9,10 +9,11 @@ from itertools import permutations
 
 from metalswarm.compose.meaning import Implied
 from metalswarm.compose.services.replicas import has_undecided_data
-from metalswarm.compose.services.volumes import ONE_HOST, PINNED, STAYS_WITH
-from metalswarm.compose.syntax.constraints import read_constraint
+from metalswarm.compose.services.volumes import ONE_HOST
 from metalswarm.compose.translating.sharing import find_sharing, watches_containers
 from metalswarm.compose.translating.translated import Service, Translated
+from metalswarm.model.constraints import read_constraint
+from metalswarm.model.labels import PINNED, STAYS_WITH
 
 _ANCHOR = "/.metalswarm-anchor"
 
@@ -22,7 +23,7 @@ def place_services(result: Translated, services: Sequence[Service], *, one_host:
     for service in services:
         if not service.consumer.obstacle:
             _pin(service)
-    undecided = [service for service in services if not service.is_global and STAYS_WITH not in service.labels]
+    undecided = [service for service in services if not service.is_per_node and STAYS_WITH not in service.labels]
     # One host would make these replicas write the same files. They are refused later.
     undecided = [service for service in undecided if not has_undecided_data(service.consumer, service.labels)]
     if one_host:

@@ -20,6 +20,7 @@ from metalswarm.compose.translating.restrictions import (
 )
 from metalswarm.compose.translating.translated import Local, Service, Translated
 from metalswarm.compose.translating.translated_jobs import RESTART_CONDITIONS, find_job
+from metalswarm.model.service import is_job_mode
 
 OVERLAY_OPTIONS = ("encrypted", MTU_OPTION, "com.docker.network.driver.overlay.vxlanid_list")
 """Options of a network without a driver that its overlay network keeps."""
@@ -95,7 +96,7 @@ def _service(service: Service) -> None:
     _aliases(service)
     find_job(service)
     deploy = service.keys.get("deploy", {})
-    if deploy.get("mode", "").endswith("-job"):
+    if is_job_mode(deploy.get("mode", "")):
         # A job often inherits this key from the application's anchor, and Swarm refuses it.
         deploy.pop("update_config", None)
 

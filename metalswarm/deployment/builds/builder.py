@@ -10,10 +10,10 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from metalswarm.compose.builds.spec import Build, Recipe
-from metalswarm.compose.syntax.names import BUILT_LABEL
 from metalswarm.deployment.command import client_settings
 from metalswarm.errors import MetalError
 from metalswarm.local.workstation import docker_temporary
+from metalswarm.model.labels import BUILT_LABEL
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.tasks.task_errors import plain_lines
 from metalswarm.wait import Deadline, Pending, wait_until

@@ -4,18 +4,16 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from metalswarm.compose.builds.spec import TAG_DIGITS
-from metalswarm.compose.services.volumes import with_volumes
-from metalswarm.compose.syntax.constraints import read_constraint
-from metalswarm.compose.syntax.names import BUILT_LABEL, FOR_HOSTS
-from metalswarm.deployment.images import IMAGE_LABEL
-from metalswarm.deployment.objects import Entry, labels_of
-from metalswarm.swarm.tasks.placement import NodeCandidate
+from metalswarm.model.constraints import read_constraint, with_volumes
+from metalswarm.model.labels import BUILT_LABEL, FOR_HOSTS, IMAGE_LABEL
+from metalswarm.model.node import Node
+from metalswarm.model.service import Service
 
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64", "armv7l": "arm", "i686": "386"}
 _BUILT = re.compile(rf"(.+):[0-9a-f]{{{TAG_DIGITS}}}")
 
 
-def hosts_by_architecture(placements: Iterable[Sequence[str]], nodes: Sequence[NodeCandidate]) -> dict[str, list[str]]:
+def hosts_by_architecture(placements: Iterable[Sequence[str]], nodes: Sequence[Node]) -> dict[str, list[str]]:
     """Return the architectures on which services may run, each with all its hosts, because labels and roles change.
 
     Workers come first, so that a build does not slow down a manager.
@@ -24,13 +22,13 @@ def hosts_by_architecture(placements: Iterable[Sequence[str]], nodes: Sequence[N
     """
     machines = {node.arch for constraints in placements for node in _possible_nodes(constraints, nodes)}
     hosts: dict[str, list[str]] = {}
-    for node in sorted(nodes, key=lambda node: (not node.open, node.role == "manager", node.host)):
+    for node in sorted(nodes, key=lambda node: (not node.open, node.wanted_role == "manager", node.host)):
         if node.arch in machines:
             hosts.setdefault(_ARCHITECTURES.get(node.arch, node.arch), []).append(node.host)
     return hosts
 
 
-def _possible_nodes(texts: Sequence[str], nodes: Sequence[NodeCandidate]) -> list[NodeCandidate]:
+def _possible_nodes(texts: Sequence[str], nodes: Sequence[Node]) -> list[Node]:
     constraints = [*map(read_constraint, with_volumes(texts))]
     if fitting := [node for node in nodes if all(map(node.meets, constraints))]:
         return fitting
@@ -39,16 +37,16 @@ def _possible_nodes(texts: Sequence[str], nodes: Sequence[NodeCandidate]) -> lis
     return [node for node in nodes if all(map(node.meets, platform))]
 
 
-def delivered_image(service: Entry) -> str:
+def delivered_image(service: Service) -> str:
     """Return the image of a service if it was built and is in no registry; otherwise an empty string."""
-    labels = labels_of(service)
+    labels = service.labels
     return labels.get(IMAGE_LABEL, "") if labels.get(BUILT_LABEL) == FOR_HOSTS else ""
 
 
-def used_images(services: Iterable[Entry]) -> set[str]:
+def used_images(services: Iterable[Service]) -> set[str]:
     """Return the images that services run, and those that a rollback would run."""
-    specs = [service[key] for service in services for key in ("Spec", "PreviousSpec") if service.get(key)]
-    return {spec["TaskTemplate"].get("ContainerSpec", {}).get("Image", "").partition("@")[0] for spec in specs}
+    versions = (version for service in services for version in (service, service.previous) if version)
+    return {version.image.partition("@")[0] for version in versions}
 
 
 def surplus_images(newest_first: Iterable[str], used: Collection[str], keep: int) -> Iterator[str]:

@@ -2,27 +2,25 @@
 
 from collections.abc import Sequence
 
-from metalswarm.compose.syntax.names import BUILT_LABEL
 from metalswarm.consul.connect import reachable_hosts
 from metalswarm.context import Context
 from metalswarm.deployment.builds.plan import delivered_image, hosts_by_architecture, surplus_images, used_images
-from metalswarm.deployment.objects import Entry, labels_of, name_of
 from metalswarm.docker.api import DockerApi
+from metalswarm.model.labels import BUILT_LABEL
+from metalswarm.model.node import Node
+from metalswarm.model.service import Service
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.image_supply.images import on_engines
 from metalswarm.swarm.managers import any_manager
 from metalswarm.swarm.record import open_record
-from metalswarm.swarm.tasks.listing import read_candidates, service_of
-from metalswarm.swarm.tasks.placement import NodeCandidate
 
 _IMAGE = ("docker", "-H", "unix:///var/run/docker.sock", "image")
 
 
-def ready_nodes(ctx: Context, cluster: str, manager: DockerApi) -> list[NodeCandidate]:
+def ready_nodes(ctx: Context, cluster: str, manager: DockerApi) -> list[Node]:
     """Return the nodes that can get an image now, including drained ones."""
     hosts = reachable_hosts(ctx, ctx.fleet.clusters[cluster].hosts)
-    up = {node["ID"] for node in manager.nodes() if node["Status"]["State"] != "down"}
-    return [node for node in read_candidates(manager) if node.id in up and node.arch and node.host in hosts]
+    return [node for node in manager.nodes() if not node.down and node.arch and node.host in hosts]
 
 
 def find_missing(ctx: Context, cluster: str, manager: DockerApi) -> dict[str, list[str]]:
@@ -31,9 +29,9 @@ def find_missing(ctx: Context, cluster: str, manager: DockerApi) -> dict[str, li
     if spec is None or not any(stack.build for stack in spec.stacks.values()):
         return {}
     nodes = ready_nodes(ctx, cluster, manager)
-    needs: dict[str, list[Entry]] = {}
+    needs: dict[str, list[Service]] = {}
     for service in filter(delivered_image, manager.services()):
-        for hosts in hosts_by_architecture([service_of(service).constraints], nodes).values():
+        for hosts in hosts_by_architecture([service.constraints], nodes).values():
             for host in hosts:
                 needs.setdefault(host, []).append(service)
     missing: dict[str, list[str]] = {}
@@ -41,19 +39,19 @@ def find_missing(ctx: Context, cluster: str, manager: DockerApi) -> dict[str, li
     def look(host: str, _ssh: Ssh, api: DockerApi) -> None:
         for service in needs[host]:
             if not api.image_ids(delivered_image(service)):
-                missing.setdefault(name_of(service), []).append(host)
+                missing.setdefault(service.name, []).append(host)
 
     on_engines(ctx, needs, look)
     return {service: sorted(hosts) for service, hosts in missing.items()}
 
 
-def remove_old_images(ctx: Context, cluster: str, before: Sequence[Entry]) -> None:
+def remove_old_images(ctx: Context, cluster: str, before: Sequence[Service]) -> None:
     """Stop giving unused images to hosts that join, and delete the oldest.
 
     :param before: the services before this update.
     """
     kept = ctx.fleet.docker.keep_images
-    if not any(BUILT_LABEL in labels_of(service) for service in before):
+    if not any(BUILT_LABEL in service.labels for service in before):
         return
     with any_manager(ctx, cluster)() as manager:
         used, nodes = used_images(manager.services()), ready_nodes(ctx, cluster, manager)

@@ -7,15 +7,12 @@ from dataclasses import dataclass, field
 from metalswarm.compose.builds.spec import Build
 from metalswarm.compose.prepare import Prepared
 from metalswarm.compose.source import Source
-from metalswarm.compose.syntax.names import BUILT_LABEL
 from metalswarm.context import Context
 from metalswarm.deployment.builds.advice import build_advice
 from metalswarm.deployment.builds.builder import Builder, DockerFailed
 from metalswarm.deployment.builds.delivery import choose_builder, find_holders, spread, upload
 from metalswarm.deployment.builds.plan import hosts_by_architecture
 from metalswarm.deployment.builds.stock import ready_nodes
-from metalswarm.deployment.images import IMAGE_LABEL
-from metalswarm.deployment.objects import Entry, labels_of
 from metalswarm.docker.api import DockerApi, EngineRefused
 from metalswarm.docker.layers import note_build
 from metalswarm.docker.registry import registry_login
@@ -23,6 +20,9 @@ from metalswarm.errors import Cancelled, MetalError, PlanRefused
 from metalswarm.host.connection import connect
 from metalswarm.locks import cluster_lock
 from metalswarm.masking import masked_output
+from metalswarm.model.entries import Entry
+from metalswarm.model.labels import BUILT_LABEL, IMAGE_LABEL
+from metalswarm.model.service import Service
 from metalswarm.swarm.image_supply.images import on_engines
 from metalswarm.swarm.managers import any_manager
 from metalswarm.swarm.record import open_record
@@ -38,7 +38,7 @@ def supply_images(
     *,
     cluster: str,
     prepared: Prepared,
-    services: Sequence[Entry],
+    services: Sequence[Service],
     warn: Callable[[str], None],
 ) -> None:
     """Give the hosts, or their registry, the built images of one Docker stack.
@@ -46,7 +46,7 @@ def supply_images(
     :param services: of the swarm. No registry is asked for an image that one of them has.
     :raises PlanRefused: an image is missing. No service of the stack was changed.
     """
-    deployed = {labels_of(service).get(IMAGE_LABEL) for service in services}
+    deployed = {service.labels.get(IMAGE_LABEL) for service in services}
     (source,) = (source for source in prepared.sources if source.name == stack)
     for build in source.builds:
         supply = _Supply(ctx, cluster, source, build, prepared.normal[stack]["services"], warn)

@@ -7,8 +7,7 @@ from dataclasses import replace
 from metalswarm.advice import Problem
 from metalswarm.context import Context
 from metalswarm.deployment.manager import update_service
-from metalswarm.deployment.objects import Entry, id_of, labels_of
-from metalswarm.deployment.restore import container_of, restore_service
+from metalswarm.deployment.restore import restore_service
 from metalswarm.features.https.containers import LONG_PATIENCE, SHORT_PATIENCE, Container
 from metalswarm.features.https.managers import ask_proxies
 from metalswarm.features.https.probes import Probes
@@ -21,13 +20,15 @@ from metalswarm.features.https.program.routes import (
     declared_ports,
 )
 from metalswarm.features.https.status import Routes, route_problem
+from metalswarm.model.labels import CERTIFICATES, DOMAIN
+from metalswarm.model.service import Service
 from metalswarm.wait import Pending, wait_until
 
 CHECK_PROXIES = "run `metalswarm status`, which shows the state of the managers and of the service https_proxy"
 _PROXY_SECONDS = 60.0
 # Traefik reads the labels once a second. Until then, its answers are about the former labels.
 _REFRESH_SECONDS = 2.0
-_ROUTING_LABELS = ("traefik.", "metalswarm.domain", "metalswarm.certificates")
+_ROUTING_LABELS = ("traefik.", DOMAIN, CERTIFICATES)
 
 
 class Confirmation:
@@ -43,7 +44,7 @@ class Confirmation:
         cluster: str,
         probes: Probes,
         labels: Mapping[str, Mapping[str, str]],
-        before: Mapping[str, Entry],
+        before: Mapping[str, Service],
     ) -> None:
         self._ctx, self._cluster, self._probes = ctx, ctx.fleet.clusters[cluster], probes
         self._cluster_id, self._labels, self._before = cluster, labels, before
@@ -142,21 +143,21 @@ class Confirmation:
         old, managers = self._before.get(name), self._probes.managers
         with managers() as api:
             new = api.service(name)
-        if old is None or new is None or id_of(old) != id_of(new):
+        if old is None or new is None or old.id != new.id:
             return problem
-        former = routing_labels(labels_of(old))
-        has_new_labels = former != routing_labels(labels_of(new))
-        has_new_version = container_of(old["Spec"]) != container_of(new["Spec"])
-        if has_new_version and (new["Spec"].get("UpdateConfig") or {}).get("FailureAction") == "rollback":
+        former = routing_labels(old.labels)
+        has_new_labels = former != routing_labels(new.labels)
+        has_new_version = old.container != new.container
+        if has_new_version and new.rolls_back:
             is_back = restore_service(self._ctx, self._cluster_id, managers, old, new)
             result = "The service was rolled back" if is_back else "Its former version has not started again"
             return replace(problem, what=f"{problem.what}. {result}")
         if has_new_version and kind == REJECTED:  # the new containers stay, and may listen on other ports
             former |= {
-                key: value for key, value in labels_of(new).items() if key in former and declared_ports({key: value})
+                key: value for key, value in new.labels.items() if key in former and declared_ports({key: value})
             }
         if has_new_labels and former:
-            update_service(self._ctx, managers, name, lambda entry: _with_routing(entry, former))
+            update_service(self._ctx, managers, name, lambda service: _with_routing(service, former))
             return replace(problem, what=f"{problem.what}. The service has its former Traefik labels again")
         return problem
 
@@ -171,7 +172,7 @@ class Confirmation:
         wait_until(what, probe, deadline=self._ctx.run.deadline(SHORT_PATIENCE))
 
     def _former_labels(self, name: str) -> Mapping[str, str]:
-        return labels_of(self._before[name]) if name in self._before else {}
+        return self._before[name].labels if name in self._before else {}
 
 
 def _warn_of(routes: Routes, warn: Callable[[str], None]) -> None:
@@ -192,9 +193,6 @@ def routing_labels(labels: Mapping[str, str]) -> dict[str, str]:
     return {key: value for key, value in labels.items() if key.lower().startswith(_ROUTING_LABELS)}
 
 
-def _with_routing(entry: Entry, routing: Mapping[str, str]) -> Entry:
-    labels = labels_of(entry)
-    return {
-        **entry["Spec"],
-        "Labels": {**{key: labels[key] for key in labels.keys() - routing_labels(labels)}, **routing},
-    }
+def _with_routing(service: Service, routing: Mapping[str, str]) -> Service:
+    labels = service.labels
+    return service.with_spec(Labels={key: labels[key] for key in labels.keys() - routing_labels(labels)} | {**routing})

@@ -9,11 +9,11 @@ from threading import Event
 from metalswarm.advice import Problem
 from metalswarm.compose.deployment import Deployment
 from metalswarm.compose.services.routes import is_routed, service_labels
+from metalswarm.compose.syntax.service import declared_service
 from metalswarm.context import Context
 from metalswarm.deployment.deploy import read_stacks
 from metalswarm.deployment.manager import deploy_stack
-from metalswarm.deployment.objects import Entry, labels_of, name_of
-from metalswarm.deployment.restore import container_of, restore_service
+from metalswarm.deployment.restore import restore_service
 from metalswarm.errors import ClusterError
 from metalswarm.features.https.confirmation import CHECK_PROXIES, Confirmation, routing_labels
 from metalswarm.features.https.probes import Probes
@@ -22,11 +22,12 @@ from metalswarm.features.https.trial import Candidate, Trial
 from metalswarm.features.https.trial_service import (
     deploy_labels,
     keeps_image,
-    may_run_twice,
     trial_name,
     trial_settings,
 )
 from metalswarm.masking import masked_output
+from metalswarm.model.entries import Entry
+from metalswarm.model.service import Service
 from metalswarm.parallel import in_parallel
 from metalswarm.wait import Pending, wait_until
 
@@ -50,7 +51,7 @@ class RouteGate:
         self._ctx, self._cluster, self._root, self._warn = ctx, cluster, root, warn
         self._after_failure = after_failure
         self._trials: set[str] = set()
-        self._replaced: list[Entry] = []  # services whose visitors go to a trial, as they were before the release
+        self._replaced: list[Service] = []  # services whose visitors go to a trial, as they were before the release
 
     @cached_property
     def _probes(self) -> Probes:
@@ -71,26 +72,26 @@ class RouteGate:
                 self._remove(f"{stage.name}_{trial_name(stage.name, name)}")
         return {candidates[name].name: problem for name, problem in verdicts.items() if problem}
 
-    def confirm(self, stack: Deployment, deployed: Collection[str], before: Sequence[Entry]) -> dict[str, Problem]:
+    def confirm(self, stack: Deployment, deployed: Collection[str], before: Sequence[Service]) -> dict[str, Problem]:
         routed = {f"{stack.name}_{name}": service for name, service in self._routed(stack).items()}
         if not (labels := {name: deploy_labels(service) for name, service in routed.items() if name in deployed}):
             return {}
-        existing = {name_of(entry): entry for entry in before}
+        existing = {service.name: service for service in before}
         confirmation = Confirmation(self._ctx, self._cluster, self._probes, labels, existing)
         problems = confirmation.judge(self._names_of_other_stacks(stack.name), self._warn)
         self._ctx.shared(_Doubts).update((self._cluster, name) for name in confirmation.doubts)
         return problems
 
-    def review(self, before: Sequence[Entry], judged: Collection[str]) -> dict[str, Problem]:
+    def review(self, before: Sequence[Service], judged: Collection[str]) -> dict[str, Problem]:
         if self._ctx.fleet.clusters[self._cluster].https is None:
             return {}
         with self._probes.managers() as api:
-            now = {name_of(entry): entry for entry in api.services()}
+            now = {service.name: service for service in api.services()}
         own = {f"{stack}_{name}" for stack, name in self._routed_services()}
         asked = {name for name in own if (self._cluster, name) in self._ctx.shared(_Doubts)}
-        if self._after_failure or any(_affects_others(entry, now.get(name_of(entry))) for entry in before):
+        if self._after_failure or any(_affects_others(service, now.get(service.name)) for service in before):
             asked |= own.difference(judged)
-        if not (labels := {name: labels_of(now[name]) for name in sorted(asked.intersection(now))}):
+        if not (labels := {name: now[name].labels for name in sorted(asked.intersection(now))}):
             return {}
         return Confirmation(self._ctx, self._cluster, self._probes, labels, {}).review(self._warn)
 
@@ -109,16 +110,14 @@ class RouteGate:
         for name in sorted(self._trials):
             self._remove(name)
 
-    def _restore_if_paused(self, old: Entry) -> None:
+    def _restore_if_paused(self, old: Service) -> None:
         """Undo a paused update, because its labels name a port that the remaining old tasks lack."""
         with self._probes.managers() as api:
-            new = api.service(name_of(old))
-        if new is None or (new.get("UpdateStatus") or {}).get("State") != "paused":
+            new = api.service(old.name)
+        if new is None or new.update_state != "paused":
             return
-        if container_of(new["Spec"]) != container_of(old["Spec"]):
-            self._warn(
-                f"{name_of(old)} is rolled back, because its update has paused and its old tasks lack the new port"
-            )
+        if new.container != old.container:
+            self._warn(f"{old.name} is rolled back, because its update has paused and its old tasks lack the new port")
             restore_service(self._ctx, self._cluster, self._probes.managers, old, new)
 
     def _routed(self, stack: Deployment) -> dict[str, Entry]:
@@ -131,19 +130,19 @@ class RouteGate:
         if not (routed := self._routed(stage)):
             return {}
         with self._probes.managers() as api:
-            entries = {name_of(entry): entry for entry in api.services()}
-        running = {name: entry for name in routed if (entry := entries.get(f"{stage.name}_{name}"))}
-        if PROXY_SERVICE not in entries:
+            services = {service.name: service for service in api.services()}
+        running = {name: service for name in routed if (service := services.get(f"{stage.name}_{name}"))}
+        if PROXY_SERVICE not in services:
             return {}
         candidates = in_parallel(lambda name: self._candidate(running[name], routed[name]), running)
         return {name: candidate for name, candidate in candidates.items() if candidate}
 
-    def _candidate(self, current: Entry, service: Entry) -> Candidate | None:
-        labels = deploy_labels(service)
-        former, ports = ({*declared_ports(given).values()} for given in (labels_of(current), labels))
-        if not (is_enabled(labels_of(current)) and ports and (may_run_twice(service) or ports - former)):
+    def _candidate(self, current: Service, service: Entry) -> Candidate | None:
+        labels, may_run_twice = deploy_labels(service), declared_service(current.name, service).starts_first
+        former, ports = ({*declared_ports(given).values()} for given in (current.labels, labels))
+        if not (is_enabled(current.labels) and ports and (may_run_twice or ports - former)):
             return None
-        if not (tasks := [*filter(proxy_address, self._probes.serving_tasks(name_of(current)))][:_ASKED_TASKS]):
+        if not (tasks := [*filter(proxy_address, self._probes.serving_tasks(current.name))][:_ASKED_TASKS]):
             return None
 
         def probe() -> set[int] | Pending:
@@ -151,11 +150,11 @@ class RouteGate:
             return Pending("none runs, or its manager is unreachable") if answer is None else answer
 
         # This update may be starting the proxies.
-        what, deadline = f"a proxy can try {name_of(current)}", self._ctx.run.deadline(self._ctx.fleet.deadlines.swarm)
+        what, deadline = f"a proxy can try {current.name}", self._ctx.run.deadline(self._ctx.fleet.deadlines.swarm)
         open_ports = wait_until(what, probe, deadline=deadline, next_step=CHECK_PROXIES)
         if not open_ports & former:
             return None
-        return Candidate(current, tasks[0], labels, open_ports, may_run_twice(service))
+        return Candidate(current, tasks[0], labels, open_ports, may_run_twice)
 
     def _create_trials(self, stage: Deployment, candidates: Mapping[str, Candidate], resolve: str) -> dict[str, Trial]:
         """Let Docker turn the new settings into services without tasks, which show whether the containers change."""
@@ -175,9 +174,9 @@ class RouteGate:
                 next_step=f"correct {', '.join(sorted(candidates))} in the Compose files of that stack",
             )
         with self._probes.managers() as api:
-            entries = {name_of(entry): entry for entry in api.services()}
+            live = {service.name: service for service in api.services()}
         return {
-            name: Trial(ctx, self._cluster, self._probes, candidate, entries[f"{stage.name}_{names[name]}"])
+            name: Trial(ctx, self._cluster, self._probes, candidate, live[f"{stage.name}_{names[name]}"])
             for name, candidate in candidates.items()
         }
 
@@ -196,8 +195,8 @@ class RouteGate:
         return {key[3] for key in keys if len(key) > 4 and key[0] == "traefik" and key[2] != "routers"}
 
 
-def _affects_others(before: Entry, now: Entry | None) -> bool:
+def _affects_others(before: Service, now: Service | None) -> bool:
     """Return True for changed proxies, and for a service whose routers or middlewares have changed or gone."""
-    if name_of(before) == PROXY_SERVICE:
-        return now is not None and container_of(before["Spec"]) != container_of(now["Spec"])
-    return routing_labels(labels_of(before)) != routing_labels(labels_of(now) if now else {})
+    if before.name == PROXY_SERVICE:
+        return now is not None and before.container != now.container
+    return routing_labels(before.labels) != routing_labels(now.labels if now else {})

@@ -2,15 +2,14 @@
 
 from collections.abc import Collection, Sequence
 
-from metalswarm.cluster.timer_records import host_of
 from metalswarm.context import Context
-from metalswarm.deployment.objects import Entry
 from metalswarm.errors import HostError
 from metalswarm.features.https.containers import Container
 from metalswarm.features.https.managers import usable_managers
-from metalswarm.features.https.program.routes import PROXY_SERVICE, is_serving, proxy_address
+from metalswarm.features.https.program.routes import PROXY_SERVICE, proxy_address
 from metalswarm.host.connection import connect
 from metalswarm.host.script import HostScript
+from metalswarm.model.task import Task
 from metalswarm.swarm.managers import any_manager
 
 _CONNECT = HostScript.load(__package__, "connect.sh")
@@ -23,11 +22,11 @@ class Probes:
         self.managers = any_manager(ctx, cluster)
         self._last_proxy = ""
 
-    def serving_tasks(self, service: str) -> list[Entry]:
+    def serving_tasks(self, service: str) -> list[Task]:
         with self.managers() as api:
-            return [task for task in api.running_tasks(service) if is_serving(task)]
+            return [task for task in api.running_tasks(service) if task.is_serving]
 
-    def open_ports(self, tasks: Sequence[Entry], ports: Collection[int]) -> set[int] | None:
+    def open_ports(self, tasks: Sequence[Task], ports: Collection[int]) -> set[int] | None:
         """Return the ports on which a proxy reaches any of the tasks; None if no proxy can be asked."""
         targets = {f"{address}:{port}": port for address in filter(None, map(proxy_address, tasks)) for port in ports}
         hosts = usable_managers(self._ctx, self._ctx.fleet.clusters[self._cluster])
@@ -41,14 +40,14 @@ class Probes:
                 return {targets[target] for target in lines[1:]}
         return None
 
-    def container(self, task: Entry) -> Container | None:
+    def container(self, task: Task) -> Container | None:
         """Return None if the task's host cannot be asked."""
         with self.managers() as api:
-            node = api.node(task["NodeID"])
-        facts = self._ctx.fleet.facts(host_of(node)) if node else None
+            node = api.node(task.node)
+        facts = self._ctx.fleet.facts(node.host) if node else None
         if node is None or facts is None or facts.hold:
             return None
         try:
-            return Container.parse(_LISTENERS.run(connect(self._ctx, host_of(node)), task["ID"]))
+            return Container.parse(_LISTENERS.run(connect(self._ctx, node.host), task.id))
         except HostError:
             return None

@@ -8,20 +8,19 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
 from metalswarm.advice import Problem
-from metalswarm.cluster.timer_records import ENDED
 from metalswarm.context import Context
 from metalswarm.deployment.gate import Unproved
 from metalswarm.deployment.manager import update_service
-from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of
 from metalswarm.errors import ClusterError
 from metalswarm.features.https.containers import LONG_PATIENCE, SHORT_PATIENCE, Container, general_cure
 from metalswarm.features.https.managers import ask_proxies
 from metalswarm.features.https.probes import Probes
 from metalswarm.features.https.program.routes import RouteReport, declared_ports
 from metalswarm.features.https.status import route_problem
-from metalswarm.features.https.trial_service import is_same_version, start_period_of, with_one_task, with_routes
+from metalswarm.features.https.trial_service import is_same_version, with_one_task, with_routes
 from metalswarm.masking import masked_output
-from metalswarm.swarm.tasks.listing import read_candidates, task_of
+from metalswarm.model.service import Service
+from metalswarm.model.task import ALIVE, Task
 from metalswarm.swarm.tasks.task_errors import TaskErrors
 from metalswarm.wait import Pending, wait_until
 
@@ -35,26 +34,25 @@ _TAKEN_AWAY = ("shutdown", "orphaned", "remove")
 class Candidate:
     """A service that the proxy reaches, and its next settings.
 
-    :ivar current: the service, as the API lists it.
     :ivar task: one of its running tasks.
     :ivar labels: of the next version.
     :ivar open_ports: the current and next ports on which the proxy reaches the running tasks.
     :ivar may_run_twice: its updates are start-first.
     """
 
-    current: Entry
-    task: Entry
+    current: Service
+    task: Task
     labels: Mapping[str, str]
     open_ports: set[int]
     may_run_twice: bool
 
     @property
     def name(self) -> str:
-        return name_of(self.current)
+        return self.current.name
 
     @property
     def former_ports(self) -> set[int]:
-        return {*declared_ports(labels_of(self.current)).values()}
+        return {*declared_ports(self.current.labels).values()}
 
     @property
     def needed_ports(self) -> set[int]:
@@ -68,9 +66,9 @@ class Candidate:
 
 
 class Trial:
-    """One candidate, and its trial service as the API lists it."""
+    """One candidate, and its trial service."""
 
-    def __init__(self, ctx: Context, cluster: str, probes: Probes, candidate: Candidate, service: Entry) -> None:
+    def __init__(self, ctx: Context, cluster: str, probes: Probes, candidate: Candidate, service: Service) -> None:
         self._ctx, self._cluster, self._probes = ctx, cluster, probes
         self._candidate, self._service = candidate, service
         self._running_since: float | None = None
@@ -89,7 +87,7 @@ class Trial:
         return self._await_task() or (self._take_visitors() if candidate.new_ports else None)
 
     def _await_task(self) -> Problem | None:
-        start = self._ctx.fleet.deadlines.swarm + start_period_of(self._service)
+        start = self._ctx.fleet.deadlines.swarm + self._service.start_period
         starting = self._ctx.run.deadline(start)
 
         def probe() -> Problem | Pending | None:
@@ -109,12 +107,12 @@ class Trial:
     def _look(self) -> Problem | Pending | None:
         candidate = self._candidate
         with self._probes.managers() as api:
-            task = next(iter(api.service_tasks([id_of(self._service)])), None)
-        state = task["Status"]["State"] if task else "new"
-        if task and state in ENDED:
+            task = next(iter(api.service_tasks([self._service.id])), None)
+        state = task.state if task else "new"
+        if task and task.has_ended:
             return self._ended(task)
-        if task is None or state not in ("starting", "running"):
-            return Pending((task and _error_of(task)) or f"its task is {state}")
+        if task is None or state not in ALIVE:
+            return Pending((task and masked_output(task.message)) or f"its task is {state}")
         if state == "running" and self._running_since is None:
             self._running_since = self._ctx.run.clock()
         if (open_ports := self._probes.open_ports([task], candidate.needed_ports)) is None:
@@ -124,7 +122,7 @@ class Trial:
         # An open port is proof enough, unless the task has to serve visitors.
         return Pending("its health check has not passed") if candidate.new_ports and state == "starting" else None
 
-    def _closed(self, task: Entry, port: int) -> Problem | Pending:
+    def _closed(self, task: Task, port: int) -> Problem | Pending:
         waited = 0.0 if self._running_since is None else self._ctx.run.clock() - self._running_since
         if waited >= SHORT_PATIENCE:
             container = self._probes.container(task)
@@ -133,17 +131,17 @@ class Trial:
                 return self._unreachable(port, container, "its new version")
         return Pending(f"port {port} is closed")
 
-    def _ended(self, task: Entry) -> Problem:
-        what = f"has ended: {_error_of(task) or task['Status']['State']}"
-        if task["Status"]["State"] in _TAKEN_AWAY:
+    def _ended(self, task: Task) -> Problem:
+        what = f"has ended: {masked_output(task.message) or task.state}"
+        if task.state in _TAKEN_AWAY:
             raise ClusterError(
                 f"service {self._candidate.name} was not updated, because Swarm has stopped its trial task",
                 seen=f"the task {what}",
                 next_step="run `pulumi up` again, which repeats the trial",
             )
         with self._probes.managers() as api:
-            nodes = read_candidates(api)
-        lines = TaskErrors(self._ctx).last_output([task_of(task)], nodes)[-_OUTPUT_LINES:]
+            nodes = api.nodes()
+        lines = TaskErrors(self._ctx).last_output([task], nodes)[-_OUTPUT_LINES:]
         output = "".join(f"\n      | {line}" for line in lines)
         container = self._probes.container(task)
         has_run = self._running_since is not None or bool(container and not container.has_health_check)
@@ -157,7 +155,7 @@ class Trial:
 
     def _take_visitors(self) -> Problem | None:
         """Serve from the trial task, because the new labels will send requests to a port that the old tasks lack."""
-        name, cluster = name_of(self._service), self._ctx.fleet.clusters[self._cluster]
+        name, cluster = self._service.name, self._ctx.fleet.clusters[self._cluster]
         self._change(lambda trial: with_routes(trial, self._candidate.labels))
 
         def probe() -> Problem | Pending | None:
@@ -177,8 +175,8 @@ class Trial:
         self.serves = problem is None
         return problem
 
-    def _change(self, edit: Callable[[Entry], Entry]) -> None:
-        update_service(self._ctx, self._probes.managers, id_of(self._service), edit)
+    def _change(self, edit: Callable[[Service], Service]) -> None:
+        update_service(self._ctx, self._probes.managers, self._service.id, edit)
 
     def _unreachable(self, port: int, container: Container | None, version: str = "its tasks") -> Problem:
         name, what = self._candidate.name, f"the proxy cannot connect to port {port} of {version}"
@@ -188,7 +186,3 @@ class Trial:
 
     def _refusal(self, what: str, cure: str) -> Problem:
         return Problem(f"service {self._candidate.name} was not updated, because {what}", cure)
-
-
-def _error_of(task: Entry) -> str:
-    return masked_output(task["Status"].get("Err") or "")

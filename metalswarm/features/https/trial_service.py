@@ -5,10 +5,11 @@ import zlib
 from collections.abc import Mapping
 from typing import Any
 
-from metalswarm.deployment.images import IMAGE_LABEL, has_hand_image, image_of
-from metalswarm.deployment.objects import Entry, labels_of
-from metalswarm.features.https.program.routes import TRIAL_LABEL, lower_keys
-from metalswarm.swarm.spec import OWNER_LABEL
+from metalswarm.deployment.images import has_hand_image
+from metalswarm.features.https.program.routes import lower_keys
+from metalswarm.model.entries import Entry
+from metalswarm.model.labels import IMAGE_LABEL, OWNER_LABEL, TRIAL_LABEL
+from metalswarm.model.service import Service
 
 _SUFFIX = "--trial"
 _LONGEST_NAME = 63
@@ -29,10 +30,6 @@ def deploy_labels(service: Entry) -> dict[str, str]:
     return {key: str(value).replace("$$", "$") for key, value in labels.items()}
 
 
-def may_run_twice(service: Entry) -> bool:
-    return ((service.get("deploy") or {}).get("update_config") or {}).get("order") == "start-first"
-
-
 def trial_settings(name: str, service: Entry) -> dict[str, Any]:
     """Return a copy of a service without replicas, to which no name, port or route leads."""
     deploy = service["deploy"]
@@ -51,31 +48,23 @@ def trial_settings(name: str, service: Entry) -> dict[str, Any]:
     }
 
 
-def keeps_image(current: Entry, written: str) -> bool:
+def keeps_image(current: Service, written: str) -> bool:
     """`docker stack deploy` keeps the digest of an image whose name has not changed."""
-    return labels_of(current).get(IMAGE_LABEL) == written and not has_hand_image(current)
+    return current.labels.get(IMAGE_LABEL) == written and not has_hand_image(current)
 
 
-def is_same_version(current: Entry, trial: Entry) -> bool:
+def is_same_version(current: Service, trial: Service) -> bool:
     """Return True if the deployment will leave the containers of a service as they are."""
-    old, new = ({**entry["Spec"]["TaskTemplate"]["ContainerSpec"], "Image": ""} for entry in (current, trial))
-    return old == new and keeps_image(current, labels_of(trial)[IMAGE_LABEL])
+    old, new = ({**service.container, "Image": ""} for service in (current, trial))
+    return old == new and keeps_image(current, trial.labels[IMAGE_LABEL])
 
 
-def start_period_of(trial: Entry) -> float:
-    """Return the seconds in which a failed health check does not count."""
-    check = trial["Spec"]["TaskTemplate"]["ContainerSpec"].get("Healthcheck") or {}
-    return float(check.get("StartPeriod") or 0) / 1e9
+def with_one_task(trial: Service, current: Service) -> Service:
+    is_kept = keeps_image(current, trial.labels[IMAGE_LABEL])
+    return (trial.with_container(Image=current.image) if is_kept else trial).scaled(1)
 
 
-def with_one_task(trial: Entry, current: Entry) -> Entry:
-    template = trial["Spec"]["TaskTemplate"]
-    if keeps_image(current, labels_of(trial)[IMAGE_LABEL]):
-        template = {**template, "ContainerSpec": {**template["ContainerSpec"], "Image": image_of(current)}}
-    return {**trial["Spec"], "TaskTemplate": template, "Mode": {"Replicated": {"Replicas": 1}}}
-
-
-def with_routes(trial: Entry, labels: Mapping[str, str]) -> Entry:
+def with_routes(trial: Service, labels: Mapping[str, str]) -> Service:
     """Give a trial a copy of each route in the labels, with its middlewares and with the next higher priority."""
     keys = [key for key in map(_DEFINITION.fullmatch, labels) if key]
     defined = {(key[2].lower(), key[3]) for key in keys}
@@ -89,7 +78,7 @@ def with_routes(trial: Entry, labels: Mapping[str, str]) -> Entry:
             name = f"{key[1]}{key[3]}{_SUFFIX}.priority"
             copies = {other: value for other, value in copies.items() if other.lower() != name.lower()}
             copies[name] = str(priority + 1)
-    return {**trial["Spec"], "Labels": {**labels_of(trial), **copies}}
+    return trial.with_labels(copies)
 
 
 def _with_copied_names(option: str, value: str, defined: set[tuple[str, str]]) -> str:

@@ -5,14 +5,14 @@ from __future__ import annotations
 import re
 
 from metalswarm.cluster.statement import Statement, checks_of, has_check, one_line
-from metalswarm.cluster.timer_records import Entry
 from metalswarm.features.notify.alerts import Fault, Faults
 from metalswarm.features.timers.engine import Engine
 from metalswarm.masking import Mask
+from metalswarm.model.entries import Entry
+from metalswarm.model.labels import SERVICE_LABEL
 
 SUBJECT = "condition of "
 
-_SERVICE_LABEL = "com.docker.swarm.service.name"
 _CONDITION_SECONDS, _DECISION_SECONDS = 120, 30
 _HIDDEN = "..."
 # A host knows only a container's variables, not its secret files. So a message has only ordinary words and numbers.
@@ -22,7 +22,7 @@ _ORDINARY = re.compile(r"\(?([A-Z]?[a-z]{1,14}(-[a-z]{1,14})?([A-Z]{1,3}|'s)?|[A
 def stated_faults(engine: Engine, host: str) -> Faults:
     faults: dict[str, Fault | None] = {}
     for listed in engine.get("/containers/json"):
-        if (service := (listed.get("Labels") or {}).get(_SERVICE_LABEL)) and has_check(listed):
+        if (service := (listed.get("Labels") or {}).get(SERVICE_LABEL)) and has_check(listed):
             faults.update(_fault_of(engine.get(f"/containers/{listed['Id']}/json"), service, host))
     return faults
 

@@ -7,9 +7,11 @@ import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
-from metalswarm.cluster.timer_records import Entry, content_of, host_of, records_in
+from metalswarm.cluster.timer_records import content_of, records_in
 from metalswarm.features.notify.alerts import Fault, Faults
 from metalswarm.features.timers.engine import Engine
+from metalswarm.model.entries import Entry
+from metalswarm.model.node import Node
 
 HTTPS_COMMAND = "/usr/local/sbin/metalswarm-https"
 ROUTES_SECONDS = 25
@@ -46,10 +48,10 @@ def publish(engine: Engine, host: str, faults: dict[str, str]) -> None:
         engine.write_record(name, config, faults)
 
 
-def route_faults(configs: Sequence[Entry], nodes: Sequence[Entry]) -> Faults:
+def route_faults(configs: Sequence[Entry], nodes: Sequence[Node]) -> Faults:
     """Merge the records of the working managers, so that a fault of all proxies gives one message."""
     records = records_in(configs)
-    managers = {host_of(node) for node in nodes if node.get("ManagerStatus") and node["Status"]["State"] == "ready"}
+    managers = {node.host for node in nodes if node.voter and node.ready}
     seen: dict[str, dict[str, str]] = {}
     for host in sorted(managers):
         for service, text in content_of(records.get(_RECORD_PREFIX + host)).items():

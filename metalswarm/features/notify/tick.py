@@ -16,10 +16,12 @@ from metalswarm.cluster.timer_records import NOTIFY_RECORD, content_of, records_
 from metalswarm.features.notify.alerts import Alerts, Fault, Faults, planned
 from metalswarm.features.notify.certificates import expiry_faults
 from metalswarm.features.notify.conditions import SUBJECT, stated_faults
-from metalswarm.features.notify.faults import Swarm, backup_fault, certificate_fault, networks_of_replicas
+from metalswarm.features.notify.faults import backup_fault, certificate_fault, swarm_faults
 from metalswarm.features.notify.routes import ROUTES_SECONDS, ask_proxy, has_proxy, publish, route_faults
 from metalswarm.features.notify.webhook import LINES_PER_POST, Undelivered, ping, post
 from metalswarm.features.timers.engine import Engine, EngineError
+from metalswarm.model.entries import part
+from metalswarm.model.volume import bindings_in
 
 SETTINGS = "/var/lib/metalswarm-notify/settings.json"
 MEMORY = "/var/lib/metalswarm-notify/memory.json"
@@ -140,18 +142,22 @@ class Tick:
 
     def _report_swarm(self) -> None:
         get = self._engine.get
-        labels = get("/swarm")["Spec"].get("Labels") or {}
-        services = get("/services")
-        networks = {id_: get(f"/networks/{id_}?verbose=true") for id_ in networks_of_replicas(services)}
-        swarm = Swarm(get("/configs"), services, get("/tasks"), get("/nodes"), labels, networks)
-        config = records_in(swarm.configs).get(NOTIFY_RECORD)
+        bindings, configs = bindings_in(part(get("/swarm"), "Spec", "Labels")), get("/configs")
+        swarm = replace(self._engine.snapshot(), bindings=bindings)
+        ids = {network for service in swarm.services if service.minimum for network in service.networks}
+        networks = {id_: get(f"/networks/{id_}?verbose=true") for id_ in ids}
+        config = records_in(configs).get(NOTIFY_RECORD)
 
         def store(alerts: Alerts) -> None:
             nonlocal config
             self._engine.write_record(NOTIFY_RECORD, config, asdict(alerts))
             config = get(f"/configs/{NOTIFY_RECORD}")
 
-        faults = {**swarm.faults(self._now), **route_faults(swarm.configs, swarm.nodes), **_certificate_faults()}
+        faults = {
+            **swarm_faults(swarm, configs, networks, self._now),
+            **route_faults(configs, swarm.nodes),
+            **_certificate_faults(),
+        }
         self._announce(Alerts.of(content_of(config)), faults, store)
 
     def _announce(self, before: Alerts, faults: Faults, store: Callable[[Alerts], None]) -> None:

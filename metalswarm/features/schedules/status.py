@@ -43,7 +43,7 @@ def _summary(job: Job, now: int) -> str:
     except ValueError:
         return "never runs"
     last = f"last succeeded at {cron.spell(record.succeeded)}" if record.succeeded else "has no successful run yet"
-    if job.task and job.task["Status"]["State"] == "pending":
+    if job.task and job.task.state == "pending":
         return f"{last}, and waits for a node"
     if job.replicas:
         return f"{last}, and is running"

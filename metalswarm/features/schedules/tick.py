@@ -6,7 +6,7 @@ from __future__ import annotations
 import time
 from dataclasses import asdict, replace
 
-from metalswarm.cluster.scheduled_job import Job, JobRecord, jobs_in, scaled
+from metalswarm.cluster.scheduled_job import Job, JobRecord, scheduled_jobs
 from metalswarm.cluster.timer_records import content_of
 from metalswarm.features.timers.engine import Engine, EngineError
 
@@ -31,7 +31,7 @@ def tick(engine: Engine, now: int) -> None:
 def _advance_all(engine: Engine, now: int) -> bool:
     """Return True if a run has ended. The trouble of one job does not hold up the others."""
     has_ended = False
-    for job in jobs_in(*map(engine.get, ("/configs", "/services", "/tasks", "/nodes"))):
+    for job in scheduled_jobs(engine.get("/configs"), engine.snapshot()):
         try:
             has_ended |= _advance(engine, job, now).phase == "ended"
         except EngineError as error:
@@ -57,11 +57,9 @@ def _advance(engine: Engine, job: Job, now: int) -> JobRecord:
 
 
 def _scale(engine: Engine, job: Job, replicas: int) -> None:
-    spec = job.service["Spec"]
     # Without a change of the template, an old task on a dead node would count as the replica.
-    template = {**spec["TaskTemplate"], "ForceUpdate": spec["TaskTemplate"].get("ForceUpdate", 0) + replicas}
-    path = f"/services/{job.service['ID']}/update?version={job.version}"
-    engine.request("POST", path, scaled({**spec, "TaskTemplate": template}, replicas))
+    service = (job.service.restarted() if replicas else job.service).scaled(replicas)
+    engine.request("POST", f"/services/{service.id}/update?version={service.version}", service.spec)
 
 
 def _log(job: Job, record: JobRecord) -> None:
@@ -75,13 +73,13 @@ def _log(job: Job, record: JobRecord) -> None:
 
 def _read_output(engine: Engine, job: Job) -> str:
     task = job.task
-    if task is None or task["Status"]["State"] not in ("running", "complete", "failed", "shutdown"):
+    if task is None or task.state not in ("running", "complete", "failed", "shutdown"):
         return ""
     try:
-        stream = engine.request("GET", f"/tasks/{task['ID']}/logs?stdout=1&stderr=1&tail={_OUTPUT_LINES}", timeout=5)
+        stream = engine.request("GET", f"/tasks/{task.id}/logs?stdout=1&stderr=1&tail={_OUTPUT_LINES}", timeout=5)
     except EngineError as error:
         return f"(the output could not be read: {error})\n"
-    if not task["Spec"]["ContainerSpec"].get("TTY"):
+    if not task.has_terminal:
         stream = _without_frames(stream)
     return stream[-_OUTPUT_BYTES:].decode(errors="replace")
 

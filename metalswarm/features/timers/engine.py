@@ -9,7 +9,12 @@ from collections.abc import Mapping
 from http.client import HTTPConnection, HTTPException
 from typing import Any
 
-from metalswarm.cluster.timer_records import Entry, write_request
+from metalswarm.cluster.timer_records import write_request
+from metalswarm.model.entries import Entry
+from metalswarm.model.node import Node
+from metalswarm.model.service import Service
+from metalswarm.model.snapshot import Snapshot
+from metalswarm.model.task import Task
 
 
 class EngineError(Exception):
@@ -28,7 +33,17 @@ class Engine:
         swarm = self.get("/info")["Swarm"]
         if not swarm.get("ControlAvailable"):
             return False
-        return bool((self.get(f"/nodes/{swarm['NodeID']}").get("ManagerStatus") or {}).get("Leader"))
+        return Node.of(self.get(f"/nodes/{swarm['NodeID']}")).leader
+
+    def services(self) -> list[Service]:
+        return [*map(Service.of, self.get("/services"))]
+
+    def tasks(self, query: str = "") -> list[Task]:
+        return [*map(Task.of, self.get(f"/tasks{query}"))]
+
+    def snapshot(self) -> Snapshot:
+        """Return all services, tasks and nodes, but no bindings."""
+        return Snapshot(self.services(), self.tasks(), [*map(Node.of, self.get("/nodes"))])
 
     def get(self, path: str) -> Any:
         return json.loads(self.request("GET", path))

@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Any
 
 from metalswarm.cluster.statement import Statement, checks_of, one_line
-from metalswarm.swarm.health.state import Health
+from metalswarm.model.replicas import Health
 from metalswarm.wait import spell_seconds
 
 _Entry = Mapping[str, Any]

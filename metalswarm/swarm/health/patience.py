@@ -3,8 +3,8 @@
 from collections.abc import Collection, Hashable, Iterable
 
 from metalswarm.context import Context
+from metalswarm.model.replicas import Health
 from metalswarm.swarm.health.checkup import Checkup, with_conditions
-from metalswarm.swarm.health.state import Health
 from metalswarm.wait import spell_seconds
 
 # A decision may become needless, as when a host that has just been switched on finishes its boot.

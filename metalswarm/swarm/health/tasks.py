@@ -1,30 +1,23 @@
 """Tasks that Swarm calls running although they do not work, and their restart."""
 
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any
 
 from metalswarm.advice import UP, Problem
-from metalswarm.cluster.job import is_job
-from metalswarm.cluster.scheduled_job import schedule_of
-from metalswarm.compose.services.min_replicas import minimum_in
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import Cancelled, MetalError
+from metalswarm.model.node import Node
+from metalswarm.model.replicas import Health
+from metalswarm.model.service import Service
+from metalswarm.model.task import Task
 from metalswarm.swarm.health.containers import WorkingTasks, find_container, open_engine, read_health
-from metalswarm.swarm.health.state import USABLE, Health, restart_obstacle
+from metalswarm.swarm.health.state import USABLE, restart_obstacle
 from metalswarm.swarm.tasks.forced_update import replace_tasks
-from metalswarm.swarm.tasks.listing import read_candidates, read_tasks
-from metalswarm.swarm.tasks.placement import NodeCandidate, Task, place_of
-from metalswarm.swarm.tasks.restarts import is_endless, is_periodic
-
-_Entry = Mapping[str, Any]
 
 # Each further restart of one replica would need another election.
 _MOST_RESTARTS = 2
-# Source: Docker's default of `stop_grace_period`.
-_GRACE_NANOSECONDS = 10 * 10**9
 _STOP_SECONDS = 30.0
 
 
@@ -32,23 +25,18 @@ _STOP_SECONDS = 30.0
 class Ailing:
     """A task that Swarm calls running, but whose container is starting or is missing from Swarm's DNS.
 
-    :ivar service: as the API lists it.
     :ivar is_last: no other replica of a service with a minimum works, so only a person may restart this one.
     """
 
     task: Task
-    service: _Entry
+    service: Service
     host: str
     health: Health
     is_last: bool = False
 
     @property
     def name(self) -> str:
-        return str(self.service["Spec"]["Name"])
-
-    @property
-    def update_state(self) -> str:
-        return str((self.service.get("UpdateStatus") or {}).get("State") or "")
+        return self.service.name
 
     @property
     def needs_restart(self) -> bool:
@@ -79,10 +67,10 @@ def find_ailing(
     :param silent: hosts that are not asked. Those that do not answer now are added.
     """
     working, silent = ctx.shared(WorkingTasks), set() if silent is None else silent
-    unseen = [task for task in tasks if _is_meant_to_run(task) and task.id not in working]
+    unseen = [task for task in tasks if task.is_serving and task.id not in working]
     if not unseen:
         return []
-    hosts = {node.id: node.host for node in read_candidates(manager) if _may_answer(node, silent)}
+    hosts = {node.id: node.host for node in manager.nodes() if _may_answer(node, silent)}
     asked = {task.id: hosts[task.node] for task in unseen if task.node in hosts}
     answers = read_health(ctx, asked)
     silent.update(asked[task] for task, health in answers.items() if health is Health.UNKNOWN)
@@ -91,8 +79,8 @@ def find_ailing(
     usable = services.keys() - {task.id for task in unseen if answers.get(task.id) not in USABLE}
 
     def is_last(task: Task) -> bool:
-        rivals = (other for other in usable if services[other]["ID"] == task.service and other != task.id)
-        return _has_minimum(services[task.id]) and not any(rivals)
+        rivals = (other for other in usable if services[other].id == task.service and other != task.id)
+        return bool(services[task.id].minimum) and not any(rivals)
 
     return [
         Ailing(task, services[task.id], asked[task.id], answers[task.id], is_last(task))
@@ -101,7 +89,7 @@ def find_ailing(
     ]
 
 
-def _read_serving(manager: DockerApi, tasks: Collection[Task]) -> dict[str, _Entry]:
+def _read_serving(manager: DockerApi, tasks: Collection[Task]) -> dict[str, Service]:
     """Return the service of each of these tasks and their siblings that is still meant to serve, by the task's ID.
 
     A task also leaves the DNS when it begins to stop, which may have happened since the caller has read it.
@@ -109,8 +97,9 @@ def _read_serving(manager: DockerApi, tasks: Collection[Task]) -> dict[str, _Ent
     if not tasks:
         return {}
     ids = {task.service for task in tasks}
-    entries = {entry["ID"]: entry for entry in manager.services() if entry["ID"] in ids and _serves(entry)}
-    return {task.id: entries[task.service] for task in read_tasks(manager, entries) if _is_meant_to_run(task)}
+    own = (service for service in manager.services() if service.id in ids)
+    services = {service.id: service for service in own if not service.is_meant_to_end}
+    return {task.id: services[task.service] for task in manager.service_tasks(services) if task.is_serving}
 
 
 def as_starting(tasks: Iterable[Task], ailing: Iterable[Ailing]) -> list[Task]:
@@ -124,22 +113,8 @@ def describe_unlisted(ailing: Iterable[Ailing]) -> dict[str, Problem]:
     return {one.name: Problem(str(one), one.cure) for one in ailing if one.health is Health.UNLISTED}
 
 
-def _is_meant_to_run(task: Task) -> bool:
-    return task.state == task.wanted == "running"
-
-
-def _has_minimum(service: _Entry) -> bool:
-    return bool(minimum_in(service["Spec"].get("Labels") or {}))
-
-
-def _may_answer(node: NodeCandidate, silent: Collection[str]) -> bool:
+def _may_answer(node: Node, silent: Collection[str]) -> bool:
     return node.keeps_tasks and node.host not in silent
-
-
-def _serves(entry: _Entry) -> bool:
-    """Return False for a service whose tasks are meant to end. Their work must not be cut off, or done twice."""
-    never_restarts = (entry["Spec"]["TaskTemplate"].get("RestartPolicy") or {}).get("Condition") == "none"
-    return not (is_job(entry) or schedule_of(entry["Spec"]) or is_periodic(entry) or never_restarts)
 
 
 @dataclass
@@ -175,7 +150,7 @@ class TaskHealth:
         for ailing in waiting:
             if ailing.needs_restart and ailing.name not in shortened:
                 self._restart(manager, ailing)
-                if ailing.task.id in self._handled and _has_minimum(ailing.service):
+                if ailing.task.id in self._handled and ailing.service.minimum:
                     shortened.add(ailing.name)
 
     def supervise(self, manager: DockerApi, tasks: Sequence[Task]) -> list[Task]:
@@ -184,34 +159,25 @@ class TaskHealth:
         self.restart_unlisted(manager, waiting)
         return as_starting(tasks, waiting)
 
-    def supervise_each(self, manager: DockerApi, tasks: Mapping[str, Sequence[Task]]) -> dict[str, list[Task]]:
-        """Do the same for tasks by the ID of their service."""
-        judged: dict[str, list[Task]] = {service: [] for service in tasks}
-        for task in self.supervise(manager, [task for own in tasks.values() for task in own]):
-            judged[task.service].append(task)
-        return judged
-
     def _report(self, ailing: Ailing) -> None:
         if ailing.task.id not in self._handled:
             self._handled.add(ailing.task.id)
             self.warn(f"service {ailing.name}: {ailing}; {ailing.cure}")
 
     def _restart(self, manager: DockerApi, ailing: Ailing) -> None:
-        task, replica = ailing.task, (ailing.task.service, place_of(ailing.task))
+        task, replica = ailing.task, (ailing.task.service, ailing.task.place)
         # Swarm takes a task that ends during an update for a failure of the new version.
-        is_monitored = ailing.update_state in ("updating", "rollback_started")
-        if task.id in self._handled or is_monitored or self._restarts[replica] >= _MOST_RESTARTS:
+        if task.id in self._handled or ailing.service.is_updating or self._restarts[replica] >= _MOST_RESTARTS:
             return
         self.ctx.run.progress(f"{ailing.host}: restarting a task of {ailing.name}, which {ailing.health}")
-        if _stop_container(self.ctx, ailing) if is_endless(ailing.service) else replace_tasks(manager, ailing.service):
+        if _stop_container(self.ctx, ailing) if ailing.service.is_endless else replace_tasks(manager, ailing.service):
             self._handled.add(task.id)
             self._restarts[replica] += 1
 
 
 def _stop_container(ctx: Context, ailing: Ailing) -> bool:
     """Stop a task as Swarm would, so that its restart policy starts a successor. Return False without an answer."""
-    template = ailing.service["Spec"]["TaskTemplate"]["ContainerSpec"]
-    grace = int(template.get("StopGracePeriod", _GRACE_NANOSECONDS)) // 10**9
+    grace = ailing.service.grace_seconds
     try:
         with open_engine(ctx, ailing.host) as api:
             if container := find_container(api, ailing.task.id):

@@ -5,7 +5,6 @@ import threading
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
 from metalswarm.advice import on_host
-from metalswarm.compose.syntax.names import BUILT_LABEL
 from metalswarm.consul.connect import reachable_hosts
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
@@ -13,8 +12,8 @@ from metalswarm.docker.archive import LocalImages
 from metalswarm.docker.image_copy import copy_images
 from metalswarm.errors import Cancelled, ClusterError, HostError, MetalError
 from metalswarm.host.connection import connect
+from metalswarm.model.labels import BUILT_LABEL, HOST_LABEL, SERVICE_LABEL
 from metalswarm.parallel import in_parallel
-from metalswarm.settings.spec import HOST_LABEL
 from metalswarm.settings.validate import known_names
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.managers import open_manager
@@ -51,23 +50,22 @@ def find_outdated(ctx: Context, cluster: str, images: Sequence[LocalImages]) -> 
     """Describe the services whose containers run an earlier image under a pushed name, each with its next step."""
     pushed = {id_ for each in images for ids in each.ids.values() for id_ in ids}
     with open_manager(ctx, cluster) as (manager, _):
-        specs = {entry["ID"]: entry["Spec"] for entry in manager.services()}
+        running = {service.name: service.image.partition("@")[0] for service in manager.services()}
         through = manager.host
     outdated: dict[str, set[str]] = {}
 
     def look(host: str, _ssh: Ssh, api: DockerApi) -> None:
         for container in api.containers():
-            if spec := specs.get((container.get("Labels") or {}).get("com.docker.swarm.service.id")):
-                ids = api.image_ids(spec["TaskTemplate"]["ContainerSpec"]["Image"].partition("@")[0])
+            if (name := (container.get("Labels") or {}).get(SERVICE_LABEL, "")) in running:
+                ids = api.image_ids(running[name])
                 if ids & pushed and container["ImageID"] not in ids:
-                    outdated.setdefault(spec["Name"], set()).add(host)
+                    outdated.setdefault(name, set()).add(host)
 
     on_engines(ctx, reachable_hosts(ctx, ctx.fleet.clusters[cluster].hosts), look)
-    names = {spec["Name"]: spec["TaskTemplate"].get("ContainerSpec", {}).get("Image", "") for spec in specs.values()}
     update = "docker service update --force --no-resolve-image --image {image} {name}"
     return [
         f"service {name} still runs the old image on {', '.join(sorted(hosts))}\n"
-        f"  next: run {on_host(through, update.format(image=names[name].partition('@')[0], name=name))}"
+        f"  next: run {on_host(through, update.format(image=running[name], name=name))}"
         for name, hosts in sorted(outdated.items())
     ]
 

@@ -3,9 +3,7 @@
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any
 
-from metalswarm.compose.services.volumes import with_volumes
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineRefused
 from metalswarm.docker.image import full_name
@@ -14,15 +12,17 @@ from metalswarm.docker.registry import registry_login
 from metalswarm.docker.store import ImageStore, store_in_use
 from metalswarm.errors import ClusterError, HostError, MetalError
 from metalswarm.host.connection import connect
+from metalswarm.model.constraints import with_volumes
+from metalswarm.model.node import Node
+from metalswarm.model.service import Service
+from metalswarm.model.service_state import spared_tasks
+from metalswarm.model.task import Task
 from metalswarm.settings.spec import OnStuck
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.image_supply.images import PARALLEL_TRANSFERS, copy_from, on_engines
 from metalswarm.swarm.supervision.advice import pull_advice
 from metalswarm.swarm.supervision.steady import read_steady
-from metalswarm.swarm.tasks.listing import read_candidates, read_tasks, service_of, task_of
-from metalswarm.swarm.tasks.placement import NodeCandidate, Task, fits, has_exited, is_forced
-from metalswarm.swarm.tasks.returning import is_global
-from metalswarm.swarm.tasks.service_state import changed_at, spared_tasks
+from metalswarm.swarm.tasks.placement import is_forced
 
 # Hosts that get an image while its registry works. Each pull counts against the registry's rate limit.
 _FIRST = 3
@@ -64,20 +64,21 @@ def images_before_drain(
     :raises ImageMissing: unless `on_stuck` is force.
     """
     steady = read_steady(manager, node)
-    entries = [one for one in manager.services() if one["ID"] in steady and service_of(one).replicas] if steady else []
-    nodes = read_candidates(manager) if entries else ()
+    listed = manager.services() if steady else []
+    services = [service for service in listed if service.id in steady and service.replicas]
+    nodes = manager.nodes() if services else ()
     source = next((one for one in nodes if one.id == node), None)
     if source is None:
         return
     if labels is not None:
-        entries = [one for one in entries if not fits(service_of(one), replace(source, labels=labels))]
+        services = [service for service in services if not service.fits(replace(source, labels=labels))]
     others = [one for one in nodes if one.open and one is not source and _may_ask(ctx, one.host)]
-    tasks = [*map(task_of, manager.all_tasks())] if entries and len(others) > _FIRST else []
-    for entry in entries:
+    tasks = manager.all_tasks() if services and len(others) > _FIRST else []
+    for service in services:
         try:
-            _refuse_failing_version(manager, entry, source, nodes)
-            supply = _Supply(ctx, entry, source)
-            supply.to(likely_nodes(entry, others, tasks, node))
+            _refuse_failing_version(manager, service, source, nodes)
+            supply = _Supply(ctx, service, source)
+            supply.to(likely_nodes(service, others, tasks, node))
             supply.refuse_held(manager, nodes)
         except ImageMissing as error:
             if is_forced(ctx.fleet, host, cluster, on_stuck):
@@ -85,20 +86,18 @@ def images_before_drain(
                 continue
             error.what = f"{'not drained' if labels is None else 'labels not changed'}: {error.what}"
             error.next_step += (
-                f". To interrupt {entry['Spec']['Name']} instead, set `hosts.{host}.on_stuck: force` in the stack file"
+                f". To interrupt {service.name} instead, set `hosts.{host}.on_stuck: force` in the stack file"
             )
             raise
 
 
-def _refuse_failing_version(
-    manager: DockerApi, entry: Mapping[str, Any], source: NodeCandidate, nodes: Sequence[NodeCandidate]
-) -> None:
+def _refuse_failing_version(manager: DockerApi, service: Service, source: Node, nodes: Sequence[Node]) -> None:
     """While an update is paused, Swarm would replace a task of the old version with one of the version that fails."""
-    if not service_of(entry).updating:
+    if not (service.is_updating or service.is_paused):
         return
-    tasks, name = read_tasks(manager, [entry["ID"]]), entry["Spec"]["Name"]
-    exits = [task for task in tasks if task.created >= changed_at(entry) and has_exited(task)]
-    if exits and any(task.node == source.id for task in spared_tasks(entry, tasks, nodes)):
+    tasks, name = manager.service_tasks([service.id]), service.name
+    exits = [task for task in tasks if task.created >= service.changed_at and task.has_exited]
+    if exits and any(task.node == source.id for task in spared_tasks(service, tasks, nodes)):
         raise ImageMissing(
             f"a working task of service {name} would be replaced with the version whose update has failed",
             host=source.host,
@@ -106,19 +105,16 @@ def _refuse_failing_version(
         )
 
 
-def image_before_move(
-    ctx: Context, entry: Mapping[str, Any], source: NodeCandidate, target: NodeCandidate, *, runs: bool
-) -> None:
+def image_before_move(ctx: Context, service: Service, source: Node, target: Node, *, runs: bool) -> None:
     """Give a service's image to the node to which its volumes will move.
 
-    :param entry: the service, as the API lists it.
     :param runs: it runs on `source`. If it does not, its image may be the fault that this update corrects.
     :raises ImageMissing: if it runs; also with `on_stuck: force`, which is about drains.
     """
-    if service_of(entry).replicas == 0 and not runs:
+    if service.replicas == 0 and not runs:
         return
     try:
-        _Supply(ctx, entry, source).to([target])
+        _Supply(ctx, service, source).to([target])
     except ImageMissing as error:
         if runs:
             error.what = f"volumes not moved: {error.what}"
@@ -126,55 +122,47 @@ def image_before_move(
         ctx.run.progress(f"{source.host}: warning: {error.what}; its volumes move, because it is down already")
 
 
-def images_before_update(ctx: Context, manager: DockerApi, entry: Mapping[str, Any], *, new_image: bool) -> None:
+def images_before_update(ctx: Context, manager: DockerApi, service: Service, *, new_image: bool) -> None:
     """Give a service's next image to the nodes that may run it, unless the service is down already.
 
-    :param entry: as the API lists it, but with its next image and constraints.
+    :param service: with its next image and constraints.
     :raises ImageMissing: also with `on_stuck: force`.
     """
-    nodes = [one for one in read_candidates(manager) if one.open]
-    running = {task.node for task in read_tasks(manager, [entry["ID"]]) if task.state == task.wanted == "running"}
+    nodes = [one for one in manager.nodes() if one.open]
+    running = {task.node for task in manager.service_tasks([service.id]) if task.is_serving}
     if source := next((one for one in nodes if one.id in running), None):
-        service = service_of(entry)
-        if not new_image and fits(service, source):  # Swarm keeps that task
+        if not new_image and service.fits(source):  # Swarm keeps that task
             return
-        if not any(fits(service, one) for one in nodes):  # its volumes will move
-            service = replace(service, constraints=with_volumes(service.constraints))
-        fitting = [one for one in nodes if fits(service, one) and _may_ask(ctx, one.host)]
+        will_move = not any(map(service.fits, nodes))  # with its volumes
+        placed = service.with_constraints(with_volumes(service.constraints)) if will_move else service
+        fitting = [one for one in nodes if placed.fits(one) and _may_ask(ctx, one.host)]
         try:
-            _Supply(ctx, entry, source).to(sorted(fitting, key=lambda one: one.id not in running))
+            _Supply(ctx, service, source).to(sorted(fitting, key=lambda one: one.id not in running))
         except ImageMissing:
             # The image may be in no registry, and loaded on one host by hand.
-            image, holders = entry["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"], dict[str, bool]()
+            image, holders = service.image, dict[str, bool]()
             others = {one.host: one for one in fitting if one is not source}
             on_engines(ctx, [*others], lambda host, _, api: holders.update({host: bool(api.image_ids(image))}))
             if not any(holders.values()):
                 raise
-            _Supply(ctx, entry, others[max(holders, key=holders.__getitem__)]).to(fitting)
+            _Supply(ctx, service, others[max(holders, key=holders.__getitem__)]).to(fitting)
 
 
-def likely_nodes(
-    entry: Mapping[str, Any], others: Sequence[NodeCandidate], tasks: Sequence[Task], drained: str
-) -> list[NodeCandidate]:
+def likely_nodes(service: Service, others: Sequence[Node], tasks: Sequence[Task], drained: str) -> list[Node]:
     """Return the nodes that Swarm may choose for a service's tasks on a drained node, the most likely first.
 
     It prefers nodes with few tasks of the service, then those with few tasks. Source: swarmkit, scheduler.go.
     """
-    service, spec = service_of(entry), entry["Spec"]
-    active = [task for task in tasks if task.wanted in ("ready", "running")]
+    active = [task for task in tasks if task.is_wanted]
     load = Counter(task.node for task in active)
     own = Counter(task.node for task in active if task.service == service.id)
 
-    def rank(node: NodeCandidate) -> tuple[int, int]:
+    def rank(node: Node) -> tuple[int, int]:
         return own[node.id], load[node.id]
 
-    fitting = sorted((node for node in others if fits(service, node)), key=rank)
+    fitting = sorted((node for node in others if service.fits(node)), key=rank)
     # With these settings, Swarm may pass over any number of nodes.
-    if (
-        (spec["TaskTemplate"].get("Resources") or {}).get("Reservations")
-        or (spec["TaskTemplate"].get("Placement") or {}).get("Preferences")
-        or any(port.get("PublishMode") == "host" for port in (spec.get("EndpointSpec") or {}).get("Ports") or ())
-    ):
+    if service.has_reservations or service.has_preferences or service.host_ports:
         return fitting
     # Each other task of the drained node may take one of the best nodes first.
     best = fitting[: max(_FIRST, load[drained])]
@@ -191,11 +179,8 @@ def _is_held(ctx: Context, host: str) -> bool:
     return bool(facts and facts.hold)
 
 
-def _has_run(entry: Mapping[str, Any], image: str, node: NodeCandidate) -> bool:
-    """Return True if a task, as the API lists it, has run this image on the node."""
-    task = task_of(entry)
-    has_started = task.state in ("running", "complete", "shutdown")
-    return has_started and task.node == node.id and entry["Spec"]["ContainerSpec"]["Image"] == image
+def _has_run(task: Task, image: str, node: Node) -> bool:
+    return task.state in ("running", "complete", "shutdown") and task.node == node.id and task.image == image
 
 
 class _Supply:
@@ -204,14 +189,12 @@ class _Supply:
     :param source: node on which the service runs.
     """
 
-    def __init__(self, ctx: Context, entry: Mapping[str, Any], source: NodeCandidate) -> None:
-        self._ctx, self._source, self._service = ctx, source, str(entry["Spec"]["Name"])
-        self._image = str(entry["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"])
+    def __init__(self, ctx: Context, service: Service, source: Node) -> None:
+        self._ctx, self._source, self._service, self._image = ctx, source, service, service.image
         self._name, _, self._digest = self._image.partition("@")
-        self._placement, self._is_global = service_of(entry), is_global(entry)
         self._memory = ctx.shared(_Memory)
 
-    def to(self, nodes: Sequence[NodeCandidate]) -> None:
+    def to(self, nodes: Sequence[Node]) -> None:
         """Supply the nodes in their order, until a pull shows that the others can get the image from the registry."""
         unknown = {node.host: node for node in nodes if not self._is_on(node)}
         silent: dict[str, MetalError] = {}
@@ -225,10 +208,10 @@ class _Supply:
                 if not self._ctx.slots.holds(host):  # else this update has drained and restarted it meanwhile
                     silent[host] = error
             is_pulled = self._memory.pulled.get(self._image, 0.0) > self._ctx.run.clock() and not self._is_refused()
-            if is_pulled and not self._is_global:  # each node would be without its task during the pull
+            if is_pulled and not self._service.is_global:  # each node would be without its task during the pull
                 break
         for host, error in silent.items():
-            what = f"could not check that {host} has the image {self._name} of service {self._service}"
+            what = f"could not check that {host} has the image {self._name} of service {self._service.name}"
             # Swarm moves on to another node if this one is dead, or rejects the task.
             if not any(map(self._is_on, nodes)):
                 raise ImageMissing(
@@ -239,31 +222,31 @@ class _Supply:
                 )
             self._ctx.run.progress(f"{self._source.host}: warning: {what}: {error.brief}")
 
-    def refuse_held(self, manager: DockerApi, nodes: Sequence[NodeCandidate]) -> None:
+    def refuse_held(self, manager: DockerApi, nodes: Sequence[Node]) -> None:
         """After a failed pull, refuse to stop the last task if Swarm may choose a host that nobody may supply."""
-        held = [node for node in nodes if node.open and _is_held(self._ctx, node.host) and fits(self._placement, node)]
+        held = [node for node in nodes if node.open and _is_held(self._ctx, node.host) and self._service.fits(node)]
         if not (held and self._is_refused()):
             return
-        tasks = manager.service_tasks([self._placement.id])
-        serving = {task.node for task in map(task_of, tasks) if task.state == task.wanted == "running"}
+        tasks = manager.service_tasks([self._service.id])
+        serving = {task.node for task in tasks if task.is_serving}
         if serving != {self._source.id}:
             return
         for node in held:
             if not any(_has_run(task, self._image, node) for task in tasks):
                 raise ImageMissing(
-                    f"{node.host} is on hold, and may lack the image {self._name} of service {self._service}",
+                    f"{node.host} is on hold, and may lack the image {self._name} of service {self._service.name}",
                     host=self._source.host,
                     seen="the image cannot be pulled, and Swarm still gives tasks to that host",
                     next_step=f"bring {node.host} back into service by ending its hold, so that it gets the image",
                 )
 
-    def _is_on(self, node: NodeCandidate) -> bool:
+    def _is_on(self, node: Node) -> bool:
         return self._memory.present.get((self._image, node.id), 0.0) > self._ctx.run.clock()
 
     def _is_refused(self) -> bool:
         return self._memory.refused.get(self._image, 0.0) > self._ctx.run.clock()
 
-    def _give(self, node: NodeCandidate, ssh: Ssh, api: DockerApi) -> None:
+    def _give(self, node: Node, ssh: Ssh, api: DockerApi) -> None:
         if not api.image_ids(self._image):
             # An unreachable registry would cost a timeout on each host.
             if self._is_refused():
@@ -272,7 +255,7 @@ class _Supply:
                 copy = (answer := self._from_registry(api)) and self._copy(node, ssh, api)
             if answer and copy:
                 raise ImageMissing(
-                    f"{node.host} cannot get the image {self._name} of service {self._service}",
+                    f"{node.host} cannot get the image {self._name} of service {self._service.name}",
                     host=self._source.host,
                     tried=["a pull from the registry", f"a copy from {self._source.host} ({copy})"],
                     seen=answer,
@@ -299,7 +282,7 @@ class _Supply:
             return error.seen or error.what
         return ""
 
-    def _copy(self, node: NodeCandidate, ssh: Ssh, api: DockerApi) -> str:
+    def _copy(self, node: Node, ssh: Ssh, api: DockerApi) -> str:
         """Return why the copy from the source failed, or an empty string."""
         ctx, source = self._ctx, self._source
         if node.id == source.id:

@@ -1,17 +1,17 @@
 """Draining of swarm nodes, and reactivation if a removal is stopped."""
 
 import shlex
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager
-from typing import Any
 
 from metalswarm.advice import on_host, restart_docker
-from metalswarm.cluster.job import mode_of
 from metalswarm.consul.register import SERF_CHECK
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import ClusterError
 from metalswarm.locks import cluster_lock
+from metalswarm.model.labels import DRAINED_LABEL
+from metalswarm.model.task import cause_of
 from metalswarm.settings.spec import OnStuck
 from metalswarm.swarm.health.state import task_in
 from metalswarm.swarm.health.tasks import TaskHealth
@@ -19,20 +19,12 @@ from metalswarm.swarm.membership.needed import refuse_needed, returns
 from metalswarm.swarm.membership.nodes import change
 from metalswarm.swarm.redundancy.guard import Awaited, ReplicaGuard, await_replicas
 from metalswarm.swarm.redundancy.observe import read_redundancy
-from metalswarm.swarm.spec import DRAINED_LABEL, NodeSpec, SwarmRecord
-from metalswarm.swarm.state import node_of, observe_view, read_node
+from metalswarm.swarm.spec import NodeSpec, SwarmRecord
+from metalswarm.swarm.state import observe_view
 from metalswarm.swarm.supervision.advice import advise, read_swarm
 from metalswarm.swarm.supervision.steady import read_replicas
 from metalswarm.swarm.tasks.forced_update import replace_tasks
-from metalswarm.swarm.tasks.listing import read_candidates, read_services, read_tasks, task_of
-from metalswarm.swarm.tasks.placement import (
-    Stuck,
-    cause_of,
-    is_forced,
-    left_on,
-    not_elsewhere,
-    stuck_policy,
-)
+from metalswarm.swarm.tasks.placement import Stuck, is_forced, left_on, not_elsewhere, stuck_policy
 from metalswarm.swarm.tasks.replicas import Replicas
 from metalswarm.wait import Deadline, Pending, wait_until
 
@@ -45,7 +37,7 @@ class WorkLeft(ClusterError):
 
 def drain(manager: DockerApi, node: str, *, deadline: Deadline, host: str) -> None:
     """Drain a node, and save its previous availability in a node label."""
-    found = read_node(manager, node)
+    found = manager.node(node)
     if found is None or found.availability == "drain":
         return
     labels = {**found.labels, DRAINED_LABEL: found.availability}
@@ -57,7 +49,7 @@ def undrain(manager: DockerApi, node: str, *, deadline: Deadline, host: str) -> 
 
     Do not change a node that was drained by hand.
     """
-    found = read_node(manager, node)
+    found = manager.node(node)
     if found is None or DRAINED_LABEL not in found.labels:
         return found.availability if found is not None else "gone"
     before = found.labels[DRAINED_LABEL]
@@ -154,13 +146,13 @@ def _release(manager: DockerApi, stuck: Sequence[Stuck], host: str) -> str:
 
 
 def _tasks(manager: DockerApi, node: str, steady: Collection[str] | None, health: TaskHealth) -> list[Stuck]:
-    own = [task_of(entry) for entry in manager.tasks(node)]
+    own = manager.tasks(node)
     if not own:
         return []
-    services = read_services(manager)
+    services = manager.services()
     left = left_on(own, node, {service.id: service.name for service in services})
     ids = {task.service for task in own} & {one.id for one in services if steady is None or one.id in steady}
-    moved = not_elsewhere(health.supervise(manager, read_tasks(manager, ids)), services, read_candidates(manager), node)
+    moved = not_elsewhere(health.supervise(manager, manager.service_tasks(ids)), services, manager.nodes(), node)
     return [*left, *moved]
 
 
@@ -269,7 +261,7 @@ def drain_replaced(
             changing = {name for each in found for name in each.closed if ctx.slots.holds(name)}
             closed = {name for each in found if not each.others for name in each.closed}
             # After a restart of the leader, nodes are unknown until they report to it or count as down.
-            if closed and any(node_of(entry).unheard for entry in manager.nodes()):
+            if closed and any(other.unheard for other in manager.nodes()):
                 changing |= closed
             updates = {service: _update_state(manager, service) for service in placed}
             last = [each for each in found if each.are_last(changing) and updates.get(each.service.id) != "completed"]
@@ -310,11 +302,9 @@ def _place_again(ctx: Context, manager: DockerApi, node: str, services: Collecti
 
     Swarm may choose the same node, if no other one has room.
     """
-    for service in services:
-        entry = manager.service(service)
-        if entry is not None:
-            ctx.run.progress(f"{host}: all replicas of {entry['Spec']['Name']} run here; placing them again")
-            replace_tasks(manager, entry)
+    for service in filter(None, map(manager.service, services)):
+        ctx.run.progress(f"{host}: all replicas of {service.name} run here; placing them again")
+        replace_tasks(manager, service)
 
     def moved() -> bool | Pending:
         found = [each.service for each in read_replicas(manager, node) if each.service.id in services]
@@ -324,9 +314,9 @@ def _place_again(ctx: Context, manager: DockerApi, node: str, services: Collecti
     wait_until("replicas run on another node", moved, deadline=ctx.run.deadline(_MOVE_SECONDS), host=host)
 
 
-def _update_state(manager: DockerApi, service: str) -> str:
-    """Return the state of a service's last update. It is empty for a moment after each change."""
-    return str(((manager.service(service) or {}).get("UpdateStatus") or {}).get("State") or "")
+def _update_state(manager: DockerApi, id_: str) -> str:
+    service = manager.service(id_)
+    return service.update_state if service else ""
 
 
 def _leader_changes(ctx: Context, cluster: str, manager: DockerApi, host: str) -> bool:
@@ -338,7 +328,7 @@ def _leader_changes(ctx: Context, cluster: str, manager: DockerApi, host: str) -
 
 
 def _cause(manager: DockerApi, service: str) -> str:
-    return cause_of(read_tasks(manager, [service]))
+    return cause_of(manager.service_tasks([service]))
 
 
 def await_failed(ctx: Context, record: SwarmRecord | None, host: str) -> None:
@@ -365,7 +355,7 @@ def await_failed(ctx: Context, record: SwarmRecord | None, host: str) -> None:
 
 def services_whole_on(manager: DockerApi, node: str) -> tuple[str, ...]:
     """Return the IDs of the services that run on a node, except replicated ones that lack replicas."""
-    here = {str(task["ServiceID"]) for task in manager.tasks(node) if _runs(task) and task.get("ServiceID")}
+    here = {task.service for task in manager.tasks(node) if task.is_serving and task.service}
     return tuple(sorted(service for service in here if _lacks(manager, service, tolerated=False) is None))
 
 
@@ -401,26 +391,15 @@ def await_whole(
     )
 
 
-def _lacks(manager: DockerApi, service: str, health: TaskHealth | None = None, *, tolerated: bool) -> Stuck | None:
+def _lacks(manager: DockerApi, id_: str, health: TaskHealth | None = None, *, tolerated: bool) -> Stuck | None:
     """Return the missing replicas of a service. None if it is complete, not replicated, or removed."""
-    found = manager.service(service)
-    if found is None or mode_of(found["Spec"]) != "Replicated":
+    service = manager.service(id_)
+    if service is None or service.mode != "replicated":
         return None
-    wanted = int(found["Spec"]["Mode"]["Replicated"].get("Replicas", 1))
-    tasks = manager.running_tasks(service)
-    listed = [task_of(task) for task in tasks if _runs(task)]
-    working = sum(task.state == "running" for task in (health.supervise(manager, listed) if health else listed))
-    if working + sum(tolerated and _is_homeless(task) for task in tasks) >= wanted:
+    tasks = manager.running_tasks(id_)
+    serving = [task for task in tasks if task.is_serving]
+    working = sum(task.state == "running" for task in (health.supervise(manager, serving) if health else serving))
+    if working + sum(tolerated and task.is_homeless for task in tasks) >= service.scale:
         return None
-    name, error = str(found["Spec"]["Name"]), _cause(manager, service)
-    seen = f"{name}: {working} of {wanted} run"
-    return Stuck(f"{seen}: {error}" if error else seen, service=name, error=error)
-
-
-def _runs(task: Mapping[str, Any]) -> bool:
-    return task.get("DesiredState") == "running" and task["Status"]["State"] == "running"
-
-
-def _is_homeless(task: Mapping[str, Any]) -> bool:
-    """Return True if the scheduler found no suitable node for the task (swarmkit, manager/scheduler)."""
-    return task["Status"]["State"] == "pending" and "no suitable node" in str(task["Status"].get("Err", ""))
+    seen, error = f"{service.name}: {working} of {service.scale} run", _cause(manager, id_)
+    return Stuck(f"{seen}: {error}" if error else seen, service=service.name, error=error)

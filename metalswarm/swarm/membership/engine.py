@@ -5,9 +5,10 @@ from collections.abc import Callable, Mapping, Sequence
 from metalswarm.advice import restart_docker
 from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent
 from metalswarm.errors import ClusterError
+from metalswarm.model.node import Role
 from metalswarm.settings.access import every_address, with_port
 from metalswarm.ssh.session import Ssh
-from metalswarm.swarm.plan import LocalState, Role
+from metalswarm.swarm.plan import LocalState
 from metalswarm.swarm.spec import NodeSpec
 from metalswarm.swarm.state import Local, View, observe_local
 from metalswarm.wait import Deadline, Pending, wait_until

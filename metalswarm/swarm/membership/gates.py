@@ -7,8 +7,8 @@ from metalswarm.cluster.rollout_state.slots import FailedHosts
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError
 from metalswarm.locks import timeout
+from metalswarm.model.node import Role
 from metalswarm.swarm.managers import ReachableManagers
-from metalswarm.swarm.plan import Role
 from metalswarm.swarm.state import View
 from metalswarm.wait import Pending, wait_until
 

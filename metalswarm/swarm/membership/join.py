@@ -18,6 +18,7 @@ from metalswarm.docker.config import ensure_swarm_port, has_tls, remove_swarm_po
 from metalswarm.docker.data import refuse_lost_membership
 from metalswarm.errors import ClusterError, PlanRefused
 from metalswarm.locks import cluster_lock, timeout
+from metalswarm.model.node import Node, Role
 from metalswarm.settings.access import with_port
 from metalswarm.swarm.addresses import advertise_address, observe_move
 from metalswarm.swarm.image_supply.images import copy_recorded
@@ -41,12 +42,11 @@ from metalswarm.swarm.plan import (
     LeaveThenJoin,
     LocalState,
     Promote,
-    Role,
     decide_join,
 )
 from metalswarm.swarm.redundancy.guard import ReplicaGuard
 from metalswarm.swarm.spec import NodeResult, NodeSpec, SwarmRecord, merged_labels
-from metalswarm.swarm.state import Local, Node, OwnEngine, View, observe_view, read_node
+from metalswarm.swarm.state import Local, OwnEngine, View, observe_view
 from metalswarm.swarm.supervision.scheduled import await_runs_on
 from metalswarm.swarm.supervision.steady import read_returning, read_steady_globals
 from metalswarm.swarm.tasks.placement import is_forced
@@ -73,7 +73,7 @@ def await_role(own: OwnEngine, manager: DockerApi, node: str, role: Role, *, dea
         local = own.look()
         if own.error_seconds >= ERROR_LASTS:
             return False
-        found = read_node(manager, node)
+        found = manager.node(node)
         if found is None:
             return Pending(f"not listed by the manager {manager.host}")
         if role is Role.WORKER and found.voter:
@@ -315,7 +315,9 @@ class _Member:
             self._record(verb)
             ask_role(manager, node, role, deadline=ctx.run.deadline(ctx.fleet.deadlines.swarm), host=self.host)
 
-        guard = ReplicaGuard.for_change(ctx, self.spec.cluster, manager, node, lambda now: replace(now, role=role))
+        guard = ReplicaGuard.for_change(
+            ctx, self.spec.cluster, manager, node, lambda now: replace(now, wanted_role=role)
+        )
         guard.carry_out(write, is_forced=self._is_forced)
 
     @property

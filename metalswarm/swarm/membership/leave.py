@@ -16,6 +16,7 @@ from metalswarm.errors import Cancelled, ClusterError, MetalError, PlanRefused
 from metalswarm.host.service import observe_unit
 from metalswarm.locks import between_releases, cluster_lock, timeout
 from metalswarm.machine.fencing import connect_or_fence
+from metalswarm.model.node import Node, Role
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.image_supply.prefetch import images_before_drain
 from metalswarm.swarm.managers import ReachableManagers
@@ -23,10 +24,10 @@ from metalswarm.swarm.membership.drain import await_failed, await_parting, take_
 from metalswarm.swarm.membership.engine import leave
 from metalswarm.swarm.membership.gates import before_demotion
 from metalswarm.swarm.membership.nodes import await_down, demote, remove
-from metalswarm.swarm.plan import BirthRecord, LeaveAct, LeaveState, LeaveStep, ListedNode, LocalState, Role, plan_leave
+from metalswarm.swarm.plan import BirthRecord, LeaveAct, LeaveState, LeaveStep, ListedNode, LocalState, plan_leave
 from metalswarm.swarm.redundancy.guard import ReplicaGuard
 from metalswarm.swarm.spec import WITNESS_FILE, NodeSpec, SwarmRecord
-from metalswarm.swarm.state import Local, Node, View, observe_local, observe_view
+from metalswarm.swarm.state import Local, View, observe_local, observe_view
 from metalswarm.swarm.supervision.removal import end_all
 from metalswarm.swarm.supervision.scheduled import await_runs_on
 from metalswarm.swarm.tasks.placement import is_forced

@@ -6,13 +6,10 @@ from dataclasses import replace
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import PlanRefused
-from metalswarm.settings.spec import HOST_LABEL
+from metalswarm.model.labels import HOST_LABEL
+from metalswarm.model.service import Service
 from metalswarm.swarm.managers import ReachableManagers
-from metalswarm.swarm.tasks.listing import read_candidates, read_services
-from metalswarm.swarm.tasks.placement import (
-    Service,
-    only_here,
-)
+from metalswarm.swarm.tasks.placement import only_here
 
 # Name of this rule in `clusters.<name>.override`.
 NEEDED = "needed"
@@ -39,10 +36,12 @@ def needed_services(
     if spec is None or returns(ctx, cluster, host):
         return ()
     # Other hosts that were removed from the settings leave too. Nodes that were joined by hand stay.
-    leaving = [one.host for one in read_candidates(manager) if HOST_LABEL in one.labels and one.host not in spec.hosts]
-    candidates = read_candidates(manager, leaving=leaving)
-    pinned = only_here(read_services(manager), candidates, node)
-    edited = [replace(one, constraints=wanted().get(one.name, one.constraints)) for one in pinned]
+    candidates = [
+        replace(other, availability="drain") if HOST_LABEL in other.labels and other.host not in spec.hosts else other
+        for other in manager.nodes()
+    ]
+    pinned = only_here(manager.services(), candidates, node)
+    edited = [one.with_constraints(wanted().get(one.name, one.constraints)) for one in pinned]
     return only_here(edited, candidates, node)
 
 

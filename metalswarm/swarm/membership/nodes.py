@@ -5,11 +5,11 @@ from typing import Any
 
 from metalswarm.advice import on_host, restart_docker
 from metalswarm.cluster.quorum import may_remove
-from metalswarm.compose.services.volumes import VOLUME_LABEL
 from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent, EngineUnready
 from metalswarm.errors import ClusterError
-from metalswarm.swarm.plan import Role
-from metalswarm.swarm.state import Node, View, observe_view, read_node
+from metalswarm.model.labels import VOLUME_LABEL
+from metalswarm.model.node import Node, Role
+from metalswarm.swarm.state import View, observe_view
 from metalswarm.swarm.tasks.jobs import retire_before_removal, retire_before_update
 from metalswarm.wait import Deadline, Pending, wait_until
 
@@ -83,7 +83,7 @@ def await_node(
     """
 
     def probe() -> Node | Pending:
-        found = read_node(api, node)
+        found = api.node(node)
         if found is None:
             return Pending(f"not listed by the manager {api.host}")
         lacks = missing(found)
@@ -108,7 +108,7 @@ def await_down(api: DockerApi, node: str, *, deadline: Deadline, host: str, next
     def probe() -> bool | Pending:
         nonlocal alive
         alive = False
-        found = read_node(api, node)
+        found = api.node(node)
         if found is None or found.down:
             return True
         alive = found.ready
@@ -123,11 +123,11 @@ def await_down(api: DockerApi, node: str, *, deadline: Deadline, host: str, next
 
 def remove(api: DockerApi, node: str, *, deadline: Deadline, host: str) -> None:
     """Remove a stopped node from the managers' list. Succeeds if it is not listed."""
-    if read_node(api, node) is None:
+    if api.node(node) is None:
         return
 
     def probe() -> bool | Pending:
-        found = read_node(api, node)
+        found = api.node(node)
         if found is not None and found.voter:
             return Pending("it is still a voter")
         retire_before_removal(api, node)
@@ -157,7 +157,7 @@ def prune(api: DockerApi, node: str, *, left: bool = False, deadline: Deadline, 
             host=host,
             next_step=f"rename the other machine with the host name {host}, at the address above: names must be unique",
         )
-    found = read_node(api, node)
+    found = api.node(node)
     if found is None:
         return
     # A node without a vote can be removed, not demoted (swarmkit, manager/controlapi/node.go).
@@ -210,7 +210,7 @@ def _write(
     host: str,
 ) -> None:
     def probe() -> bool | Pending:
-        found = read_node(api, node)
+        found = api.node(node)
         if found is None:
             return Pending("not listed")
         if needless(found):
@@ -218,7 +218,7 @@ def _write(
         try:
             spec = _changed(found, wanted)
             retire_before_update(api, node, spec)
-            api.node_update(node, found.version, spec)
+            api.node_update(found, spec)
         except EngineRefused as error:
             if error.is_outdated:
                 return Pending("the node was changed at the same time")

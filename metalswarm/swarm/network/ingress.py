@@ -59,7 +59,7 @@ def _set_mtu(ctx: Context, manager: DockerApi, name: str, mtu: int) -> None:
             "`ports` of these services in one update, then change the MTU and add them again",
         )
     ctx.run.progress(f"{name}: creating the ingress network with MTU {mtu}")
-    labels = manager.swarm()["Spec"].get("Labels") or {}
+    labels = manager.swarm_labels()
     kept = json.loads(labels.get(_KEPT, "{}"))
     if old:
         kept = {"Name": old["Name"], "Options": options, "IPAM": {"Config": old["IPAM"].get("Config") or []}}
@@ -84,8 +84,4 @@ def _set_mtu(ctx: Context, manager: DockerApi, name: str, mtu: int) -> None:
 
 
 def _users(manager: DockerApi, network: Mapping[str, Any]) -> list[str]:
-    return sorted(
-        service["Spec"]["Name"]
-        for service in manager.services()
-        if any(each["NetworkID"] == network.get("Id") for each in service.get("Endpoint", {}).get("VirtualIPs") or ())
-    )
+    return sorted(service.name for service in manager.services() if network.get("Id") in service.balanced_networks)

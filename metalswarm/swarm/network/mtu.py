@@ -5,7 +5,6 @@ create it, keeps Docker's default.
 """
 
 import json
-from collections.abc import Mapping
 from ipaddress import ip_address
 
 from metalswarm.advice import on_host
@@ -45,7 +44,7 @@ def first_labels(card: tuple[str, int]) -> dict[str, str]:
 
 def detected_mtu(manager: DockerApi) -> int | None:
     """Return the MTU that the swarm's cards demand; None for Docker's default."""
-    mtu = int(_labels(manager).get(_LABEL, DEFAULT_MTU))
+    mtu = int(manager.swarm_labels().get(_LABEL, DEFAULT_MTU))
     return mtu if mtu < DEFAULT_MTU else None
 
 
@@ -55,7 +54,7 @@ def admit_card(ssh: Ssh, manager: DockerApi, advertised: str, *, cluster: str, d
     :param cluster: its name in the settings.
     :raises PlanRefused: services run already, and their networks cannot change.
     """
-    if _LABEL not in _labels(manager):
+    if _LABEL not in manager.swarm_labels():
         return
     host, (card, mtu) = ssh.access.host, read_card(ssh, advertised)
 
@@ -78,8 +77,4 @@ def admit_card(ssh: Ssh, manager: DockerApi, advertised: str, *, cluster: str, d
 
 def may_lower_mtu(manager: DockerApi) -> bool:
     """Return True while a host that joins can still lower the swarm's MTU."""
-    return _LABEL in _labels(manager) and not manager.services()
-
-
-def _labels(manager: DockerApi) -> Mapping[str, str]:
-    return manager.swarm()["Spec"].get("Labels") or {}
+    return _LABEL in manager.swarm_labels() and not manager.services()

@@ -6,12 +6,12 @@ the port, and the state of a port that gives no answer, because it is UDP or bec
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any, Self
+from typing import Self
 
 from metalswarm.cluster.preview import names_in_short
+from metalswarm.model.service import Service
+from metalswarm.model.task import Task
 from metalswarm.swarm.network.forwarding import Answer, Forwarding, Listener
-
-_Entry = Mapping[str, Any]
 
 _CLOSED = "{ports} closed"
 _UNEXPLAINED = {
@@ -47,33 +47,18 @@ class Published:
     """
 
     ports: Sequence[str]
-    tasks: Sequence[_Entry]
+    tasks: Sequence[Task]
     listening: frozenset[str]
 
     @classmethod
-    def of(cls, service: _Entry, tasks: Sequence[_Entry], listeners: Collection[Listener]) -> Self:
-        ports, sockets = ingress_ports(service), [_sockets_of(task, listeners) for task in tasks]
+    def of(cls, service: Service, tasks: Sequence[Task], listeners: Collection[Listener]) -> Self:
+        ports, sockets = service.ingress_targets, [_sockets_of(task, listeners) for task in tasks]
         listening = (port for port, target in ports.items() if tasks and all(target in own for own in sockets))
         return cls([*ports], tasks, frozenset(listening))
 
     def to_try(self, seen: Forwarding) -> list[str]:
         """Return the ports to connect to. A task receives a datagram as data, so UDP is tried only in doubt."""
         return [port for port in sorted(self.listening) if port.endswith("/tcp") or not _is_forwarded(port, seen)]
-
-
-def ingress_ports(service: _Entry) -> dict[str, str]:
-    """Return the ports that a service publishes on every node, with those that Swarm has chosen, and their targets."""
-    ports = (service.get("Endpoint") or {}).get("Ports") or ()
-    return {
-        f"{port['PublishedPort']}/{protocol}": f"{port.get('TargetPort')}/{protocol}"
-        for port in ports
-        if port.get("PublishMode", "ingress") == "ingress" and port.get("PublishedPort")
-        for protocol in [port.get("Protocol", "tcp")]
-    }
-
-
-def container_of(task: _Entry) -> str:
-    return str(task["Status"].get("ContainerStatus", {}).get("ContainerID", ""))
 
 
 def find_gaps(
@@ -88,7 +73,7 @@ def find_gaps(
         seen = replace(seen, backends=None)
     for port in dict.fromkeys([*service.ports, *(seen.backends or ())]) if service.tasks else ():
         behind = (seen.backends or {}).get(port, frozenset())
-        reached = [task for task in service.tasks if _ingress_address(task) in behind]
+        reached = [task for task in service.tasks if task.address() in behind]
         if port in service.ports:
             what, wrong = _judge(port, answers.get(port), seen, service.tasks, reached)
         elif reached and _is_forwarded(port, seen):
@@ -96,7 +81,7 @@ def find_gaps(
         else:
             continue
         if what:
-            yield Gap(host, port, what, any(task.get("NodeID") == node for task in wrong), is_explained=bool(wrong))
+            yield Gap(host, port, what, any(task.node == node for task in wrong), is_explained=bool(wrong))
 
 
 def _contradicts(seen: Forwarding, answers: Mapping[str, Answer]) -> bool:
@@ -105,8 +90,8 @@ def _contradicts(seen: Forwarding, answers: Mapping[str, Answer]) -> bool:
 
 
 def _judge(
-    port: str, answer: Answer | None, seen: Forwarding, tasks: Sequence[_Entry], reached: Sequence[_Entry]
-) -> tuple[str, Sequence[_Entry]]:
+    port: str, answer: Answer | None, seen: Forwarding, tasks: Sequence[Task], reached: Sequence[Task]
+) -> tuple[str, Sequence[Task]]:
     """Return the fault of a published port, if any, and the tasks to which Docker certainly does not forward it.
 
     :param reached: those of the tasks that the rules show behind the port.
@@ -145,15 +130,7 @@ def _is_forwarded(port: str, seen: Forwarding) -> bool:
     return port in seen.entering and bool((seen.backends or {}).get(port))
 
 
-def _sockets_of(task: _Entry, listeners: Collection[Listener]) -> set[str]:
+def _sockets_of(task: Task, listeners: Collection[Listener]) -> set[str]:
     """Return the ports on which a task listens in the ingress network."""
-    container, addresses = container_of(task), ("0.0.0.0", "*", _ingress_address(task))  # noqa: S104
+    container, addresses = task.container_id, ("0.0.0.0", "*", task.address())  # noqa: S104
     return {each.port for each in listeners if each.container == container and each.address in addresses}
-
-
-def _ingress_address(task: _Entry) -> str:
-    """Return an empty string for a task that was started without ingress ports."""
-    for attachment in task.get("NetworksAttachments") or ():
-        if attachment["Network"]["Spec"].get("Ingress") and attachment.get("Addresses"):
-            return str(attachment["Addresses"][0]).partition("/")[0]
-    return ""

@@ -4,14 +4,13 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from metalswarm.compose.services.min_replicas import healthy_replicas
+from metalswarm.model.node import Node
+from metalswarm.model.replicas import Health
+from metalswarm.model.service import Service
+from metalswarm.model.service_state import Phase, ServiceState
+from metalswarm.model.task import Task
 from metalswarm.swarm.health.checkup import Checkup, look_into, stated_cure
-from metalswarm.swarm.health.state import USABLE, Health
-from metalswarm.swarm.tasks.placement import NodeCandidate, Service, Task, fits, place_of
-from metalswarm.swarm.tasks.service_state import ATTEMPTS, Phase, ServiceState
-
-# Source: swarmkit, design/task_model.md: states between the choice of a node and the first passed health check.
-_UNDER_WAY = ("assigned", "accepted", "preparing", "ready", "starting")
-
+from metalswarm.swarm.health.state import USABLE
 
 MAY_WORK = (Health.HEALTHY, Health.UNKNOWN, Health.FAILING)
 """States of a replica that must not be stopped as a broken one. One failed check may be a passing fault."""
@@ -107,46 +106,9 @@ class Redundancy:
         return f"add a host that can run {name}" + (f", or return {', '.join(away)} to service" if away else "")
 
 
-def live_tasks(service: Service, tasks: Iterable[Task], nodes: Sequence[NodeCandidate]) -> dict[Task, str]:
-    """Return the host of each task that is meant to run. Swarm notices a drain or a lost label only a moment later."""
-    hosts = {node.id: node.host for node in nodes if node.keeps_tasks and fits(service, node)}
-    own = (task for task in tasks if task.service == service.id and task.wanted in ("ready", "running"))
-    return {task: hosts[task.node] for task in own if task.node in hosts}
-
-
-def replicas_by_host(
-    service: Service, tasks: Sequence[Task], nodes: Sequence[NodeCandidate], containers: Mapping[str, Health]
-) -> dict[str, Health]:
-    """Return the state of each replica.
-
-    :param containers: the answers of the hosts, by the ID of a running task.
-    """
-    is_global = service.replicas is None
-    found: dict[str, list[Health]] = {}
-    for node in (node for node in nodes if is_global and fits(service, node)):
-        found.setdefault(node.host, []).append(Health.MISSING if node.open else Health.AWAY)
-    for task, host in live_tasks(service, tasks, nodes).items():
-        if task.state == "running":
-            health = containers.get(task.id, Health.UNKNOWN)
-        else:
-            health = Health.STARTING if task.state in _UNDER_WAY else Health.MISSING
-        is_hopeless = health is Health.STARTING and _keeps_failing(task, tasks)
-        found.setdefault(host, []).append(Health.MISSING if is_hopeless else health)
-    return {host: min(states, key=list(Health).index) for host, states in found.items()}
-
-
-def hosts_beyond_minimum(
-    state: ServiceState, minimum: int, tasks: Iterable[Task], nodes: Sequence[NodeCandidate]
-) -> list[str]:
+def hosts_beyond_minimum(state: ServiceState, minimum: int, tasks: Iterable[Task], nodes: Sequence[Node]) -> list[str]:
     """Return the hosts whose replica is still starting, if the replicas that run already keep the minimum."""
     if state.phase is not Phase.STARTS or not 0 < minimum <= state.running:
         return []
-    lacking = {task.node for task in tasks if task.wanted in ("ready", "running") and task.state != "running"}
+    lacking = {task.node for task in tasks if task.is_wanted and task.state != "running"}
     return sorted(node.host for node in nodes if node.id in lacking)
-
-
-def _keeps_failing(task: Task, tasks: Iterable[Task]) -> bool:
-    """Return True after several failures in a row. A single one may have been a power cut."""
-    same = (other for other in tasks if (other.service, place_of(other)) == (task.service, place_of(task)))
-    earlier = sorted((other for other in same if other.created < task.created), key=lambda other: other.created)
-    return [other.state in ("failed", "rejected") for other in earlier[-ATTEMPTS:]] == [True] * ATTEMPTS

@@ -7,14 +7,14 @@ from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import ClusterError
 from metalswarm.locks import cluster_lock
+from metalswarm.model.node import Node
+from metalswarm.model.replicas import Health
 from metalswarm.swarm.health.checkup import Checkup
 from metalswarm.swarm.health.patience import Patience, question, with_longer_wait
-from metalswarm.swarm.health.state import Health
 from metalswarm.swarm.health.tasks import TaskHealth
 from metalswarm.swarm.redundancy.count import Redundancy
 from metalswarm.swarm.redundancy.observe import read_redundancy
-from metalswarm.swarm.tasks.listing import read_candidates, read_tasks
-from metalswarm.swarm.tasks.placement import NodeCandidate, fits, is_forced
+from metalswarm.swarm.tasks.placement import is_forced
 from metalswarm.wait import Pending, wait_until
 
 _WHAT = "its services have enough healthy replicas on other hosts"
@@ -46,22 +46,22 @@ class ReplicaGuard:
     cluster: str
     manager: DockerApi
     host: str
-    after: NodeCandidate | None = None
+    after: Node | None = None
     needed: Sequence[Redundancy] = ()
 
     @classmethod
     def for_change(
-        cls, ctx: Context, cluster: str, manager: DockerApi, node: str, change: Callable[[NodeCandidate], NodeCandidate]
+        cls, ctx: Context, cluster: str, manager: DockerApi, node: str, change: Callable[[Node], Node]
     ) -> ReplicaGuard:
         """Return the guard for new labels or a new role of a node."""
-        found = next((one for one in read_candidates(manager) if one.id == node), None)
+        found = next((listed for listed in manager.nodes() if listed.id == node), None)
         return cls(ctx, cluster, manager, found.host, change(found)) if found else cls(ctx, cluster, manager, "")
 
     def obstacle(self) -> Pending | None:
         """Ask the swarm and the hosts. Return None if no service needs the host."""
         counts = read_redundancy(self.ctx, self.cluster, self.manager)
         self.needed = [
-            count for count in counts if count.needs(self.host) and not (self.after and fits(count.service, self.after))
+            count for count in counts if count.needs(self.host) and not (self.after and count.service.fits(self.after))
         ]
         return Pending(self.seen) if self.needed else None
 
@@ -124,7 +124,7 @@ class ReplicaGuard:
 def restart_unlisted(health: TaskHealth, manager: DockerApi, counts: Iterable[Redundancy]) -> None:
     """Restart the replicas that are missing from Swarm's DNS, which never become healthy by themselves."""
     if services := [count.service.id for count in counts if count.hosts(Health.UNLISTED)]:
-        health.restart_unlisted(manager, health.look(manager, read_tasks(manager, services)))
+        health.restart_unlisted(manager, health.look(manager, manager.service_tasks(services)))
 
 
 def changing_hosts(ctx: Context) -> set[str]:

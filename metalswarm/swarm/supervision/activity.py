@@ -1,17 +1,15 @@
 """The activity of a service's newest task, while Swarm reports no error."""
 
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Sequence
 
-from metalswarm.cluster.job import is_job
 from metalswarm.context import Context
+from metalswarm.model.node import Node
+from metalswarm.model.replicas import Health
+from metalswarm.model.service import Service
+from metalswarm.model.task import Task
 from metalswarm.swarm.health.checkup import Checkup
 from metalswarm.swarm.health.containers import read_checkups
 from metalswarm.swarm.health.patience import question
-from metalswarm.swarm.health.state import Health
-from metalswarm.swarm.redundancy.observe import minimum_of
-from metalswarm.swarm.tasks.placement import NodeCandidate, Task
-from metalswarm.swarm.tasks.service_state import changed_at
 
 HEALTH_CHECK = "health check on "
 """Beginning of the text for a task that is not healthy yet."""
@@ -26,28 +24,24 @@ class Activity:
         self._ctx = ctx
         self._asked: dict[str, tuple[float, list[Checkup]]] = {}
 
-    def checkups(
-        self, entry: Mapping[str, Any], tasks: Sequence[Task], nodes: Sequence[NodeCandidate]
-    ) -> list[Checkup]:
+    def checkups(self, service: Service, tasks: Sequence[Task], nodes: Sequence[Node]) -> list[Checkup]:
         """Return recent answers about the starting tasks, and about all replicas of a service with a minimum."""
-        states = ("preparing", "starting", *(["running"] if minimum_of(entry) else []))
+        states = ("preparing", "starting", *(["running"] if service.minimum else []))
         hosts = {node.id: node.host for node in nodes if node.keeps_tasks}
         wanted = (task for task in tasks if task.wanted == "running" and task.state in states)
         asked = {task.id: hosts[task.node] for task in wanted if task.node in hosts}
-        at, answers = self._asked.setdefault(entry["ID"], (self._ctx.run.clock(), []))
+        at, answers = self._asked.setdefault(service.id, (self._ctx.run.clock(), []))
         if asked and self._ctx.run.clock() - at >= _ASK_EVERY_SECONDS:
             answers = read_checkups(self._ctx, asked)
-            self._asked[entry["ID"]] = self._ctx.run.clock(), answers
+            self._asked[service.id] = self._ctx.run.clock(), answers
         return [one for one in answers if one.task in asked]
 
     @staticmethod
-    def describe(
-        entry: Mapping[str, Any], tasks: Sequence[Task], nodes: Sequence[NodeCandidate], checkups: Sequence[Checkup]
-    ) -> str:
+    def describe(service: Service, tasks: Sequence[Task], nodes: Sequence[Node], checkups: Sequence[Checkup]) -> str:
         """Return a few words, or an empty string if no new task is under way."""
         if stated := question(checkups):
             return stated
-        hosts, since = {node.id: node.host for node in nodes}, changed_at(entry)
+        hosts, since = {node.id: node.host for node in nodes}, service.changed_at
         new = [task for task in tasks if task.created >= since and task.node in hosts]
         if (task := max(new, key=lambda task: task.created, default=None)) is None:
             return ""
@@ -58,10 +52,9 @@ class Activity:
             return f"{host} fetches its image"
         if task.state != "running":
             return ""
-        if is_job(entry):
+        if service.is_job:
             return f"runs on {host}"
-        is_updating = (entry.get("UpdateStatus") or {}).get("State") == "updating"
-        return f"Swarm monitors its new task on {host}" if is_updating else ""
+        return f"Swarm monitors its new task on {host}" if service.update_state == "updating" else ""
 
 
 def _last_check(task: Task, checkups: Sequence[Checkup]) -> str:

@@ -7,19 +7,17 @@ from typing import Any
 
 from metalswarm.advice import Problem, on_host
 from metalswarm.cluster.preview import names_in_short
-from metalswarm.compose.services.volumes import VOLUME_LABEL, bound_volumes, with_volumes
-from metalswarm.compose.syntax.names import BUILT_LABEL, FOR_HOSTS
 from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
 from metalswarm.docker.image import full_name
+from metalswarm.model.constraints import with_volumes
+from metalswarm.model.labels import BUILT_LABEL, FOR_HOSTS, VOLUME_LABEL
+from metalswarm.model.service import Service
+from metalswarm.model.service_state import KNOWN_TO_FAIL, TIME_LIMIT
+from metalswarm.model.snapshot import Snapshot
 from metalswarm.settings.spec import Availability, ClusterSpec, Fleet, HostSpec
 from metalswarm.settings.validate import natural
 from metalswarm.swarm.health.checkup import Checkup
 from metalswarm.swarm.redundancy.count import Redundancy
-from metalswarm.swarm.spec import NAMESPACE
-from metalswarm.swarm.tasks.listing import read_candidates, service_of
-from metalswarm.swarm.tasks.placement import NodeCandidate, Service, Task, fits, is_ending
-from metalswarm.swarm.tasks.returning import is_global
-from metalswarm.swarm.tasks.service_state import KNOWN_TO_FAIL, TIME_LIMIT
 
 STAYS_CLOSED = "new tasks have not corrected that"
 """Cause of a failed release whose ports a node does not forward."""
@@ -48,11 +46,10 @@ class PortProblem(Problem):
     is_warning: bool = False
 
 
-@dataclass(frozen=True)
-class SwarmServices:
-    """Services of a swarm, as its managers list them, and what the settings say about them.
+@dataclass(frozen=True, kw_only=True)
+class SwarmServices(Snapshot):
+    """A snapshot, and what the settings and the hosts say about its services.
 
-    :ivar tasks: by the service's ID.
     :ivar digests: of the services' settings, by name.
     :ivar hosts: of the cluster in the settings, by name.
     :ivar files: first Compose file of each Docker stack, by the stack's name.
@@ -62,9 +59,6 @@ class SwarmServices:
     :ivar checkups: by the task's ID.
     """
 
-    entries: Sequence[Mapping[str, Any]] = ()
-    tasks: Mapping[str, Sequence[Task]] = field(default_factory=dict)
-    nodes: Sequence[NodeCandidate] = ()
     digests: Mapping[str, str] = field(default_factory=dict)
     hosts: Mapping[str, HostSpec] = field(default_factory=dict, repr=False)
     files: Mapping[str, str] = field(default_factory=dict)
@@ -84,7 +78,7 @@ def read_swarm(api: DockerApi, fleet: Fleet | None = None, cluster: str = "") ->
     """
     settings = settings_of(fleet, fleet.clusters.get(cluster)) if fleet else {}
     try:
-        return SwarmServices(api.services(), nodes=read_candidates(api), manager=api.host, **settings)
+        return SwarmServices(api.services(), nodes=api.nodes(), manager=api.host, **settings)
     except EngineSilent, EngineUnready:  # the manager stopped after the error that needs an advice
         return SwarmServices(manager=api.host, **settings)
 
@@ -102,8 +96,7 @@ def advise(seen: SwarmServices, name: str, error: str) -> str:
 
     :param name: of the service in Docker.
     """
-    entry = next((entry for entry in seen.entries if entry["Spec"]["Name"] == name), None)
-    return _Case(seen, name, error, entry).next_step()
+    return _Case(seen, name, error, seen.by_name.get(name)).next_step()
 
 
 def await_swarm(what: str) -> str:
@@ -145,12 +138,12 @@ def _push(image: str) -> str:
 
 @dataclass(frozen=True)
 class _Case:
-    """One service with its error. The entry is None for a service that is gone."""
+    """One service with its error. The service is None if it is gone."""
 
     seen: SwarmServices
     name: str
     error: str
-    entry: Mapping[str, Any] | None
+    service: Service | None
 
     def next_step(self) -> str:
         # Sources: swarmkit, manager/scheduler/filter.go (Explain); moby, daemon/cluster/executor/container/errors.go.
@@ -179,21 +172,19 @@ class _Case:
         return f"run {self._docker(f'service ps --no-trunc {self.name}')}, which shows the error of each task"
 
     def _crash(self, _: re.Match[str]) -> str:
-        is_built = self.entry is not None and BUILT_LABEL in (self.entry["Spec"].get("Labels") or {})
+        is_built = self.service is not None and BUILT_LABEL in self.service.labels
         what = "correct the code or the configuration" if is_built else "correct the configuration"
         return self._edit(what) + self._logs
 
     def _resources(self, _: re.Match[str]) -> str:
         step = self._enlarge("lower `resources.reservations`")
-        update = (self.entry or {"Spec": {}})["Spec"].get("UpdateConfig") or {}
-        if update.get("Order") != "start-first":
+        if not (self.service and self.service.starts_first):
             return step
         return f"{step}. Its update needs room for one more task, unless you set `update_config.order: stop-first`"
 
     def _edit(self, what: str) -> str:
         """Return the edit of the service, with its name and file as the user has written them."""
-        labels = (self.entry or {"Spec": {}})["Spec"].get("Labels") or {}
-        stack = labels.get(NAMESPACE, "")
+        stack = self.service.stack if self.service else ""
         if file := self.seen.files.get(stack):
             return f"{what} of the service `{self.name.removeprefix(f'{stack}_')}` in {file}"
         return f"{what} of the service {self.name}"
@@ -211,7 +202,7 @@ class _Case:
 
     def _image(self, found: re.Match[str]) -> str:
         image, answer = found[1], found[2] or ""
-        if self.entry and (self.entry["Spec"].get("Labels") or {}).get(BUILT_LABEL) == FOR_HOSTS:
+        if self.service and self.service.labels.get(BUILT_LABEL) == FOR_HOSTS:
             return "run `pulumi up --refresh`, which sends the image to the hosts that lack it"
         if any(re.search(cause, answer) for cause in (_LIMITED, _FAULTY, _NO_SPACE)):
             return pull_advice(image, answer)
@@ -227,7 +218,7 @@ class _Case:
 
     def _reopen(self) -> str:
         """Return the advice for hosts that somebody has closed for the service; empty if there are none."""
-        hosts = sorted(_closed(service_of(self.entry), self.seen)) if self.entry else []
+        hosts = sorted(_closed(self.service, self.seen)) if self.service else []
         return f"run `pulumi up --refresh`, which lets {names_in_short(hosts)} run tasks again" if hosts else ""
 
     def _bring_back(self, name: str) -> str:
@@ -240,10 +231,10 @@ class _Case:
         return self._reopen() or f"{self._edit(what)}, or add workers"
 
     def _placement(self, found: re.Match[str]) -> str:
-        if self.entry is None:
+        if self.service is None:
             return self._edit("correct `placement`")
-        service, reopen = service_of(self.entry), self._reopen()
-        for volume in sorted(bound_volumes(service.constraints)):
+        service, reopen = self.service, self._reopen()
+        for volume in sorted(service.bound_volumes):
             for node in self.seen.nodes:
                 if f"{VOLUME_LABEL}{volume}" in node.labels and not node.open:
                     return (
@@ -252,29 +243,27 @@ class _Case:
                     )
         if reopen:
             return reopen
-        free = replace(service, constraints=with_volumes(service.constraints))
-        if free != service and any(node.open and fits(free, node) for node in self.seen.nodes):
+        free = service.with_constraints(with_volumes(service.constraints))
+        if service.bound_volumes and any(node.open and free.fits(node) for node in self.seen.nodes):
             return f"run `pulumi up --refresh`, which brings {service.name} and its volumes to one host"
         unmet = [
             one
             for one in with_volumes(service.constraints)
-            if not any(node.open and fits(replace(service, constraints=(one,)), node) for node in self.seen.nodes)
+            if not any(node.open and service.with_constraints((one,)).fits(node) for node in self.seen.nodes)
         ]
         cause = f": no active host has {' and '.join(unmet)}" if unmet else ": no active host has all it asks for"
         return self._edit("correct `placement`") + f", or the `labels` of a pool{cause}"
 
     def _port(self, found: re.Match[str]) -> str:
-        own = _host_ports(self.entry or {})
-        for other in self.seen.entries:
-            name = other["Spec"]["Name"]
-            if name != self.name and (ports := sorted(own & _host_ports(other))):
-                return self._edit(f"change the published port {ports[0][0]}") + f", because service {name} has it too"
-        spec, ready = (self.entry or {}).get("Spec", {}), {node.id for node in self.seen.nodes if node.open}
-        tasks = self.seen.tasks.get((self.entry or {}).get("ID", ""), ())
-        is_everywhere = self.entry is not None and is_global(self.entry)
-        if is_everywhere and (spec.get("UpdateConfig") or {}).get("Order") == "start-first":
+        own = self.service.host_ports if self.service else frozenset()
+        for other in self.seen.services:
+            if other.name != self.name and (ports := own & other.host_ports):
+                edit = self._edit(f"change the published port {min(ports)[0]}")
+                return f"{edit}, because service {other.name} has it too"
+        is_global, ready = self.service and self.service.is_global, {node.id for node in self.seen.nodes if node.open}
+        if self.service and is_global and self.service.starts_first:
             return f"{self._edit('remove `order: start-first`')}: a host can publish a port once"
-        if is_everywhere or any(is_ending(task) and task.node in ready for task in tasks):
+        if is_global or any(task.is_ending and task.node in ready for task in self.seen.tasks_of(self.name)):
             return self._reopen() or await_swarm(f"stopping an old task of {self.name}, which still has the port")
         return self._reopen() or f"{self._edit('lower `replicas`')}, or add workers: a host can publish a port once"
 
@@ -283,26 +272,22 @@ class _Case:
         return self._edit("change the published port") + f", or end what uses it: {user}"
 
     def _folder(self, found: re.Match[str]) -> str:
-        service = service_of(self.entry) if self.entry else None
-        hosts = sorted(node.host for node in self.seen.nodes if node.open and service and fits(service, node))
+        service = self.service
+        hosts = sorted(node.host for node in self.seen.nodes if node.open and service and service.fits(node))
         if not hosts or len(hosts) > _SHOWN:
             return f"create {found[1]} on the hosts, for example with a hook"
         return f"run {' and '.join(on_host(host, f'mkdir -p {found[1]}') for host in hosts)}; or mount it there"
 
 
-def missing_hosts(entry: Mapping[str, Any], seen: SwarmServices) -> list[str]:
-    """Return the hosts on which a global service should run, and whose nodes take no task; none for other services.
-
-    :param entry: the service, as the API lists it.
-    """
-    if not is_global(entry):
+def missing_hosts(service: Service, seen: SwarmServices) -> list[str]:
+    """Return the hosts on which a global service should run, and whose nodes take no task; none for other services."""
+    if not service.is_global:
         return []
-    service = service_of(entry)
-    takes = {node.host for node in seen.nodes if node.open and fits(service, node)}
+    takes = {node.host for node in seen.nodes if node.open and service.fits(node)}
     listed = {node.host for node in seen.nodes}
     # A host without a node counts with the platform of another one.
     gone = [
-        replace(node, id="", host=name, name=name, open=False, address="", labels={}, engine_labels={})
+        replace(node, id="", name=name, state="down", address="", labels={}, engine_labels={})
         for node in seen.nodes[:1]
         for name in seen.hosts.keys() - listed
     ]
@@ -316,16 +301,6 @@ def _closed(service: Service, seen: SwarmServices) -> Iterator[str]:
         if host is None or host.hold or host.availability is not Availability.ACTIVE:
             continue
         role = "manager" if host.is_manager else "worker"
-        wanted = replace(node, labels={**node.labels, **host.labels}, role=role)
-        if fits(service, wanted) and not (node.open and fits(service, node)):
+        wanted = replace(node, labels={**node.labels, **host.labels}, wanted_role=role)
+        if service.fits(wanted) and not (node.open and service.fits(node)):
             yield node.host
-
-
-def _host_ports(entry: Mapping[str, Any]) -> frozenset[tuple[int, str]]:
-    """Return the ports that a service publishes on the hosts of its tasks."""
-    endpoint = (entry.get("Spec") or {}).get("EndpointSpec") or {}
-    return frozenset(
-        (int(port["PublishedPort"]), str(port.get("Protocol", "tcp")))
-        for port in endpoint.get("Ports") or ()
-        if port.get("PublishMode") == "host" and port.get("PublishedPort")
-    )

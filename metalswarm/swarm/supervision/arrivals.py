@@ -8,21 +8,20 @@ from metalswarm.docker.api import PASSING_ERRORS, DockerApi
 from metalswarm.locks import timeout
 from metalswarm.settings.spec import Availability
 from metalswarm.swarm.network.mtu import may_lower_mtu
-from metalswarm.swarm.tasks.listing import read_candidates
 from metalswarm.wait import Pending, wait_until
 
 
 def joining_hosts(ctx: Context, cluster: str, manager: DockerApi) -> list[str]:
     """Return the hosts that this run still brings into the swarm. Until a node has its labels, it is drained."""
-    there = {candidate.host for candidate in read_candidates(manager) if candidate.open}
+    there = {candidate.host for candidate in manager.nodes() if candidate.open}
     return expected_hosts(ctx, cluster, without=there)
 
 
 def arriving_hosts(ctx: Context, cluster: str, manager: DockerApi) -> list[str]:
     """Return the hosts that this run still brings into the swarm, or makes managers."""
     managers = ctx.fleet.clusters[cluster].managers
-    nodes = (node for node in read_candidates(manager) if node.open)
-    there = {node.host for node in nodes if node.role == "manager" or node.host not in managers}
+    nodes = (node for node in manager.nodes() if node.open)
+    there = {node.host for node in nodes if node.wanted_role == "manager" or node.host not in managers}
     return expected_hosts(ctx, cluster, without=there)
 
 

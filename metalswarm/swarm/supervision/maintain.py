@@ -10,6 +10,8 @@ from metalswarm.context import Context
 from metalswarm.docker.api import PASSING_ERRORS, DockerApi, EngineRefused
 from metalswarm.errors import ClusterError
 from metalswarm.locks import cluster_lock
+from metalswarm.model.labels import REBALANCE_LABEL
+from metalswarm.model.node import Node
 from metalswarm.settings.sections.swarm import Identity
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.supervision.durations import (
@@ -17,9 +19,7 @@ from metalswarm.swarm.supervision.durations import (
 )
 from metalswarm.swarm.supervision.services import diagnose
 from metalswarm.swarm.tasks.forced_update import replace_tasks
-from metalswarm.swarm.tasks.listing import read_candidates, read_services, read_tasks
-from metalswarm.swarm.tasks.placement import LABEL, Service, gaining
-from metalswarm.swarm.tasks.service_state import STOPPED
+from metalswarm.swarm.tasks.placement import gaining
 from metalswarm.wait import Deadline, Pending, wait_until
 
 # Labels of the swarm. They are written in the same request as the rotation, so each number rotates exactly once.
@@ -72,7 +72,7 @@ def _update(
 def has_old_authority(ctx: Context, cluster: str, ca: int) -> bool:
     """Return True if a manager answers, and its swarm lacks that rotation of the CA, as after a restore."""
     with ReachableManagers(ctx, cluster).open(None) as found:
-        return found is not None and is_behind((found[0].swarm()["Spec"].get("Labels") or {}).get(CA_LABEL), ca)
+        return found is not None and is_behind(found[0].swarm_labels().get(CA_LABEL), ca)
 
 
 def revoke_restored_tokens(api: DockerApi, identity: Identity, deadline: Deadline) -> bool:
@@ -82,7 +82,7 @@ def revoke_restored_tokens(api: DockerApi, identity: Identity, deadline: Deadlin
         swarm = api.swarm()
         return _rotate(api, swarm, swarm["Spec"], {JOIN_LABEL: str(identity.join)}, tokens=True)
 
-    labels = api.swarm()["Spec"].get("Labels") or {}
+    labels = api.swarm_labels()
     if not (is_behind(labels.get(JOIN_LABEL), identity.join) or is_behind(labels.get(CA_LABEL), identity.swarm)):
         return False
     return wait_until("the swarm accepts new join tokens", probe, deadline=deadline, passing=PASSING_ERRORS)
@@ -113,7 +113,7 @@ def _await_authority(ctx: Context, cluster: str, deadline: Deadline) -> str:
     return str(_ask(ctx, cluster, what, lambda api: authority_left(api.swarm(), api.nodes()), deadline))
 
 
-def authority_left(swarm: Mapping[str, Any], nodes: Sequence[Mapping[str, Any]]) -> str | Pending:
+def authority_left(swarm: Mapping[str, Any], nodes: Sequence[Node]) -> str | Pending:
     """Return the reason for an unfinished CA rotation, an empty string if it is finished, or Pending.
 
     During the rotation all nodes trust the old CA, and the swarm reports the issuer of new certificates. After it all
@@ -125,11 +125,7 @@ def authority_left(swarm: Mapping[str, Any], nodes: Sequence[Mapping[str, Any]])
     shared = swarm.get("TLSInfo") or {}
     rotating = bool(swarm.get("RootRotationInProgress"))
     field = "CertIssuerPublicKey" if rotating else "TrustRoot"
-    behind = {
-        str(node["Description"].get("Hostname", node["ID"])): node["Status"]["State"] == "ready"
-        for node in nodes
-        if (node["Description"].get("TLSInfo") or {}).get(field) != shared.get(field)
-    }
+    behind = {node.name or node.id: node.ready for node in nodes if node.tls.get(field) != shared.get(field)}
     if not behind:
         return Pending("the managers are switching to the new CA") if rotating else ""
     ready = sorted(name for name, is_ready in behind.items() if is_ready)
@@ -177,42 +173,39 @@ def rebalance(ctx: Context, cluster: str, joined: Collection[str]) -> tuple[str,
                 next_step=managers.next_step,
             )
         manager = found[0]
-        services = read_services(manager)
-        tasks = read_tasks(manager, [service.id for service in services])
-        chosen = gaining(services, tasks, read_candidates(manager), joined)
+        swarm = manager.snapshot(manager.services())
+        chosen = gaining(swarm.services, swarm.tasks, swarm.nodes, joined)
         for service in chosen:
             ctx.run.progress(f"{cluster}: redistributing {service.name} ({service.replicas} replicas)")
             ctx.run.record(Action(Verb.REBALANCE, cluster, service.name))
-            _spread(ctx, cluster, manager, service)
+            _spread(ctx, cluster, manager, service.id)
     return tuple(service.name for service in chosen)
 
 
-def _spread(ctx: Context, cluster: str, manager: DockerApi, service: Service) -> None:
-    entry = manager.service(service.id)
-    if entry is None:
+def _spread(ctx: Context, cluster: str, manager: DockerApi, id_: str) -> None:
+    if (service := manager.service(id_)) is None:
         return
-    if not replace_tasks(manager, entry):
+    if not replace_tasks(manager, service):
         ctx.run.progress(f"{service.name}: skipped, because another update is running")
         return
-    deadline = ctx.run.deadline(ctx.fleet.deadlines.drain + own_update_seconds(entry, nodes=0))
+    deadline = ctx.run.deadline(ctx.fleet.deadlines.drain + own_update_seconds(service, nodes=0))
 
     def probe() -> bool | Pending:
-        now = manager.service(service.id)
-        status = (now.get("UpdateStatus") or {}) if now is not None else {"State": "completed"}
-        state = str(status.get("State", ""))
-        if state in STOPPED:
-            problem, cure = diagnose(ctx, cluster, manager, now or entry)
-            exclude = f"docker service update --label-add {LABEL}=false {service.name}"
+        if (now := manager.service(id_)) is None:
+            return True
+        if now.has_failed_update:
+            problem, cure = diagnose(ctx, cluster, manager, now)
+            exclude = f"docker service update --label-add {REBALANCE_LABEL}=false {service.name}"
             raise ClusterError(
                 f"{service.name} was not redistributed: {problem}",
                 next_step=f"{cure}; or exclude it: {on_host(manager.host, exclude)}",
             )
-        return state == "completed" or Pending(state or "not started")
+        return now.update_state == "completed" or Pending(now.update_state or "not started")
 
     wait_until(
         f"{service.name} is redistributed",
         probe,
         deadline=deadline,
-        fail=lambda late, seen: ClusterError(late, seen=seen, next_step=diagnose(ctx, cluster, manager, entry)[1]),
+        fail=lambda late, seen: ClusterError(late, seen=seen, next_step=diagnose(ctx, cluster, manager, service)[1]),
         passing=PASSING_ERRORS,
     )

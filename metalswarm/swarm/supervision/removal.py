@@ -7,9 +7,8 @@ from metalswarm.advice import restart_docker
 from metalswarm.context import Context
 from metalswarm.docker.api import PASSING_ERRORS, DockerApi
 from metalswarm.errors import ClusterError
+from metalswarm.model.task import ALIVE
 from metalswarm.swarm.managers import Managers, ReachableManagers
-from metalswarm.swarm.tasks.listing import read_candidates, read_services, task_of
-from metalswarm.swarm.tasks.placement import ALIVE
 from metalswarm.wait import Pending, wait_until
 
 
@@ -26,9 +25,9 @@ def await_ended(ctx: Context, managers: Managers, services: Collection[str]) -> 
     def probe() -> bool | Pending:
         nonlocal hosts
         with managers() as api:
-            left = [task for task in map(task_of, api.all_tasks()) if task.service in services and task.state in ALIVE]
-            names = {node.id: node.host for node in read_candidates(api)} if left else {}
-            down = {node["ID"] for node in api.nodes() if node["Status"]["State"] == "down"} if left else ()
+            left = [task for task in api.all_tasks() if task.service in services and task.state in ALIVE]
+            nodes = api.nodes() if left else []
+        names, down = {node.id: node.host for node in nodes}, {node.id for node in nodes if node.down}
         left = [task for task in left if task.node not in down]
         hosts = sorted({names.get(task.node, task.node) for task in left})
         return Pending(f"{len(left)} still run on {', '.join(hosts)}") if left else True
@@ -56,7 +55,7 @@ def end_all(ctx: Context, cluster: str, managers: ReachableManagers) -> None:
             yield found[0]
 
     with manager() as api:
-        services = read_services(api)
+        services = api.services()
         for service in services:
             ctx.run.progress(f"{cluster}: removing service {service.name}")
             api.service_remove(service.id)

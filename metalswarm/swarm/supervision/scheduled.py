@@ -5,18 +5,20 @@ from contextlib import contextmanager, suppress
 from dataclasses import asdict, replace
 
 from metalswarm.advice import on_host
-from metalswarm.cluster.job import run_of
-from metalswarm.cluster.scheduled_job import RECORD_PREFIX, Job, jobs_in, schedule_of
-from metalswarm.cluster.timer_records import ENDED, Entry, records_in, unix_time, write_request
+from metalswarm.cluster.scheduled_job import RECORD_PREFIX, Job, scheduled_jobs
+from metalswarm.cluster.timer_records import records_in, write_request
 from metalswarm.context import Context
 from metalswarm.docker.api import PASSING_ERRORS, DockerApi
 from metalswarm.errors import Late, MetalError
+from metalswarm.model.entries import Entry, unix_time
+from metalswarm.model.service import Service
+from metalswarm.model.snapshot import Snapshot
+from metalswarm.model.task import ALIVE
 from metalswarm.swarm.managers import any_manager
 from metalswarm.swarm.supervision.durations import (
     job_seconds,
 )
 from metalswarm.swarm.supervision.steady import read_clock
-from metalswarm.swarm.tasks.placement import ALIVE
 from metalswarm.wait import Pending, wait_until
 
 # Time for the caller's next step. The pause ends by itself, so a killed update leaves no job switched off.
@@ -28,55 +30,55 @@ _RECORD_SECONDS = 30
 
 
 def read_jobs(api: DockerApi) -> list[Job]:
-    if not any(schedule_of(service["Spec"]) for service in api.services()):
+    if not any(service.schedule for service in api.services()):
         return []
-    return jobs_in(api.configs(), api.services(), api.all_tasks(), api.nodes())
+    return scheduled_jobs(api.configs(), api.snapshot())
 
 
-def saved_output(api: DockerApi, service: Entry) -> str:
+def saved_output(api: DockerApi, service: Service) -> str:
     """Return the last lines of a job's latest finished run; empty for other services."""
-    if not schedule_of(service["Spec"]):
+    if not service.schedule:
         return ""
-    return jobs_in(api.configs(), [service], (), ())[0].record.output
+    return scheduled_jobs(api.configs(), Snapshot([service]))[0].record.output
 
 
-def forget_removed_jobs(api: DockerApi, configs: Collection[Entry], services: Collection[Entry]) -> None:
-    wanted = {f"{RECORD_PREFIX}{service['ID']}" for service in services if schedule_of(service["Spec"])}
+def forget_removed_jobs(api: DockerApi, configs: Collection[Entry], services: Collection[Service]) -> None:
+    wanted = {f"{RECORD_PREFIX}{service.id}" for service in services if service.schedule}
     for name, config in records_in(configs).items():
         if name.startswith(RECORD_PREFIX) and name not in wanted:
             api.remove("configs", config["ID"])
 
 
-def await_runs_of(ctx: Context, cluster: str, services: Collection[Entry]) -> bool:
+def await_runs_of(ctx: Context, cluster: str, services: Collection[Service]) -> bool:
     """Wait until none of these services has a scheduled run, and hold their next runs back for a moment.
 
     :returns: False if a run has outlasted the deadline.
     """
     ids = _scheduled(services)
-    return not ids or _await_runs(ctx, cluster, lambda job: job.service["ID"] in ids)
+    return not ids or _await_runs(ctx, cluster, lambda job: job.service.id in ids)
 
 
 def await_runs_on(ctx: Context, cluster: str, manager: DockerApi, node: str) -> None:
     """Do the same for the runs on a node that is about to be drained, and for its other jobs."""
     _await_jobs_on(ctx, cluster, manager, node)
     if read_jobs(manager):
-        _await_runs(ctx, cluster, lambda job: job.task is None or job.task.get("NodeID", "") in ("", node))
+        _await_runs(ctx, cluster, lambda job: job.task is None or job.task.node in ("", node))
 
 
 def _await_jobs_on(ctx: Context, cluster: str, manager: DockerApi, node: str) -> None:
     """Wait for migrations that an earlier update has left running, and for the commands of `metalswarm run`."""
     managers = any_manager(ctx, cluster)
 
-    def running(api: DockerApi) -> list[Entry]:
-        tasks = (task for task in api.tasks(node) if run_of(task["Spec"]) and task["DesiredState"] == "running")
-        busy = {task["ServiceID"] for task in tasks if task["Status"]["State"] in ALIVE}
-        return [service for service in api.services() if service["ID"] in busy] if busy else []
+    def running(api: DockerApi) -> list[Service]:
+        tasks = (task for task in api.tasks(node) if task.run and task.wanted == "running")
+        busy = {task.service for task in tasks if task.state in ALIVE}
+        return [service for service in api.services() if service.id in busy] if busy else []
 
     def probe() -> bool | Pending:
         with managers() as api:
             for job in running(api):
-                stop = on_host(api.host, f"docker service rm {job['Spec']['Name']}")
-                return Pending.awaiting(f"job {job['Spec']['Name']} (a drain would stop it; {stop} ends it)")
+                stop = on_host(api.host, f"docker service rm {job.name}")
+                return Pending.awaiting(f"job {job.name} (a drain would stop it; {stop} ends it)")
         return True
 
     if jobs := running(manager):
@@ -90,7 +92,7 @@ def _await_jobs_on(ctx: Context, cluster: str, manager: DockerApi, node: str) ->
 
 
 @contextmanager
-def holding_runs(ctx: Context, cluster: str, services: Collection[Entry]) -> Iterator[bool]:
+def holding_runs(ctx: Context, cluster: str, services: Collection[Service]) -> Iterator[bool]:
     """Start no scheduled run of these services during their deployment. Yield False if one has begun already."""
     if not (ids := _scheduled(services)):
         yield True
@@ -99,7 +101,7 @@ def holding_runs(ctx: Context, cluster: str, services: Collection[Entry]) -> Ite
 
     def pause_all(seconds: int) -> bool:
         with managers() as api:
-            jobs = [job for job in read_jobs(api) if job.service["ID"] in ids]
+            jobs = [job for job in read_jobs(api) if job.service.id in ids]
             now = int(read_clock(api).timestamp())
             refusals = [_write_pause(api, job, now + seconds) for job in jobs]
         return not any(refusals) and not any(_is_at_work(job, now) for job in jobs)
@@ -111,8 +113,8 @@ def holding_runs(ctx: Context, cluster: str, services: Collection[Entry]) -> Ite
             pause_all(0)
 
 
-def _scheduled(services: Collection[Entry]) -> set[str]:
-    return {service["ID"] for service in services if schedule_of(service["Spec"])}
+def _scheduled(services: Collection[Service]) -> set[str]:
+    return {service.id for service in services if service.schedule}
 
 
 def _await_runs(ctx: Context, cluster: str, is_concerned: Callable[[Job], bool]) -> bool:
@@ -148,11 +150,10 @@ def _is_at_work(job: Job, now: int) -> bool:
     """Return True from the claim of a run until its result is recorded, unless it waits for a node."""
     if (task := job.task) is None:
         is_begun = job.replicas > 0 or job.record.phase == "running"
-        return is_begun and now - max(job.record.started, unix_time(job.service["UpdatedAt"])) < _RECORD_SECONDS
-    status = task["Status"]
-    if status["State"] in ENDED or task["DesiredState"] == "shutdown":
-        return now - unix_time(task["UpdatedAt"]) < _RECORD_SECONDS
-    return not status.get("Err")
+        return is_begun and now - max(job.record.started, unix_time(job.service.updated)) < _RECORD_SECONDS
+    if task.has_ended or task.wanted == "shutdown":
+        return now - unix_time(task.updated) < _RECORD_SECONDS
+    return not task.message
 
 
 def _pause(api: DockerApi, job: Job, now: int) -> str:

@@ -1,24 +1,26 @@
 """The wait until the tasks of services run after a change."""
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+import math
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import Any
 
-from metalswarm.cluster.job import is_job
-from metalswarm.cluster.scheduled_job import time_limit_of
 from metalswarm.context import Context
 from metalswarm.docker.api import PASSING_ERRORS, DockerApi
 from metalswarm.errors import Late
 from metalswarm.locks import timeout
+from metalswarm.model.labels import DRAINED_LABEL
+from metalswarm.model.node import Node
+from metalswarm.model.replicas import Health
+from metalswarm.model.restarts import ATTEMPTS
+from metalswarm.model.service import Service
+from metalswarm.model.service_state import TIME_LIMIT, Phase, ServiceState, examine_service, latest_run
+from metalswarm.model.task import ALIVE, ENDED, Task, most_attempts, tasks_by_service
 from metalswarm.swarm.health.checkup import Checkup, look_into, stated_cure, with_conditions
 from metalswarm.swarm.health.patience import Patience, needs_person, with_longer_wait
-from metalswarm.swarm.health.state import Health
 from metalswarm.swarm.health.tasks import TaskHealth
 from metalswarm.swarm.managers import Managers
 from metalswarm.swarm.redundancy.count import hosts_beyond_minimum
-from metalswarm.swarm.redundancy.observe import minimum_of
-from metalswarm.swarm.spec import DRAINED_LABEL
 from metalswarm.swarm.supervision.activity import HEALTH_CHECK, Activity
 from metalswarm.swarm.supervision.advice import advise, read_swarm
 from metalswarm.swarm.supervision.arrivals import joining_hosts
@@ -31,19 +33,6 @@ from metalswarm.swarm.supervision.durations import (
 )
 from metalswarm.swarm.tasks.forced_update import replace_tasks
 from metalswarm.swarm.tasks.jobs import retire_if_retried, stop_job
-from metalswarm.swarm.tasks.listing import group_tasks, read_candidates, service_of
-from metalswarm.swarm.tasks.placement import ALIVE, NodeCandidate, Task, fits, has_exited, is_ending, place_of
-from metalswarm.swarm.tasks.returning import is_global
-from metalswarm.swarm.tasks.service_state import (
-    ATTEMPTS,
-    TIME_LIMIT,
-    Phase,
-    ServiceState,
-    changed_at,
-    examine_service,
-    latest_run,
-    most_attempts,
-)
 from metalswarm.swarm.tasks.task_errors import TaskErrors
 from metalswarm.wait import Pending, wait_until
 
@@ -51,7 +40,6 @@ from metalswarm.wait import Pending, wait_until
 _REPLACE_SECONDS, _HOMELESS_SECONDS = 8.0, 25.0
 # Time in which Swarm begins an update.
 _NOTICE_SECONDS = 2.0
-_ENDED = {"complete", "failed", "rejected", "shutdown", "orphaned"}
 # Time in which Swarm creates the next task of a job, also if it elects a leader first.
 _IDLE_SECONDS = 25.0
 
@@ -113,7 +101,7 @@ class _Watch:
 
     @property
     def exits(self) -> frozenset[Task]:
-        return frozenset(task for task in self.tasks if task.created >= self.since and has_exited(task))
+        return frozenset(task for task in self.tasks if task.created >= self.since and task.has_exited)
 
     @property
     def outcome(self) -> ServiceState:
@@ -131,13 +119,13 @@ class _Watch:
             return "a node that fits" if self.awaits_node else "its tasks run, and are monitored"
         if self.state.awaited:
             return f"{self.state.awaited} has its data"
-        if "port already in use" in self.state.cause and any(map(is_ending, self.tasks)):
+        if "port already in use" in self.state.cause and any(task.is_ending for task in self.tasks):
             return "its old task still has the port"
         return self.doing or self.state.cause or self.state.problem
 
     def note_phase(self, state: ServiceState, now: float) -> None:
         """Swarm ends an update only after it has monitored the new tasks. That time counts, if the same ones run."""
-        running = frozenset(task.id for task in self.tasks if task.state == task.wanted == "running")
+        running = frozenset(task.id for task in self.tasks if task.is_serving)
         serving = running if state.running == state.wanted else frozenset()
         if not serving or serving != self.serving:
             self.serving, self.serving_since = serving, now
@@ -172,7 +160,7 @@ class _Watches:
         self,
         ctx: Context,
         cluster: str,
-        entries: Sequence[Mapping[str, Any]],
+        services: Sequence[Service],
         company: Company | None = None,
         unchanged: Collection[str] = (),
         health: TaskHealth | None = None,
@@ -184,16 +172,16 @@ class _Watches:
         self._progress_at = ctx.run.clock()
         self._cluster = cluster
         self._errors = TaskErrors(ctx)
-        patient = patient_services(entries, ctx.fleet.deadlines.stall)
+        patient = patient_services(services, ctx.fleet.deadlines.stall)
         self._services = {
-            str(entry["ID"]): _Watch(
-                name := str(entry["Spec"]["Name"]),
-                watch_seconds(entry),
-                _attempts(entry),
+            service.id: _Watch(
+                name := service.name,
+                watch_seconds(service),
+                _attempts(service),
                 is_proved=name in unchanged,
-                is_patient=entry["ID"] in patient,
+                is_patient=service.id in patient,
             )
-            for entry in entries
+            for service in services
         }
 
     def look(self, api: DockerApi, *, joining: bool = False) -> list[_Watch]:
@@ -201,33 +189,33 @@ class _Watches:
 
         :param joining: other nodes will come, so that no task is without a node for good.
         """
-        entries = {str(entry["ID"]): entry for entry in api.services()}
-        nodes = read_candidates(api)
-        listed = self._health.supervise_each(api, group_tasks(api, [id_ for id_ in self._services if id_ in entries]))
-        tasks = self._errors.explain(listed, nodes, overcome=True)
+        services = {service.id: service for service in api.services()}
+        nodes = api.nodes()
+        listed = self._health.supervise(api, api.service_tasks(self._services.keys() & services.keys()))
+        tasks = self._errors.explain(tasks_by_service(listed), nodes, overcome=True)
         now = self._ctx.run.clock()
         # A task that stops may hold the port for which another one waits.
-        is_stopping = any(is_ending(task) for own in tasks.values() for task in own)
+        is_stopping = any(task.is_ending for own in tasks.values() for task in own)
         for id_, watch in self._services.items():
             if watch.state.phase is Phase.FAILS:
                 continue
-            if id_ not in entries:  # removed meanwhile
+            if (service := services.get(id_)) is None:  # removed meanwhile
                 watch.state, watch.is_done = ServiceState(Phase.RUNS), True
                 continue
-            watch.tasks, watch.since = tasks.get(id_, []), changed_at(entries[id_])
-            state = self._examine(watch, entries[id_], nodes)
-            if is_job(entries[id_]):
-                state = _follow_job(api, watch, entries[id_], state, now)
+            watch.tasks, watch.since = tasks.get(id_, []), service.changed_at
+            state = self._examine(watch, service, nodes)
+            if service.is_job:
+                state = _follow_job(api, watch, service, state, now)
             self._note(watch, state, now)
-            self._enforce_time_limit(api, watch, entries[id_], now)
-            self._note_activity(watch, entries[id_], nodes)
-            watch.awaits_node = joining and is_global(entries[id_]) and not state.wanted
+            self._enforce_time_limit(api, watch, service, now)
+            self._note_activity(watch, service, nodes)
+            watch.awaits_node = joining and service.is_global and not state.wanted
             if watch.awaits_node:
                 watch.phase_since, watch.is_done = now, False
             if watch.state.phase is Phase.WAITS:
                 if joining or is_stopping:
                     watch.phase_since = now
-                self._place(api, watch, entries[id_], nodes, now)
+                self._place(api, watch, service, nodes, now)
         left = [one for one in self._services.values() if not one.is_done and one.state.phase is not Phase.FAILS]
         self._company.is_starting = any(not watch.exits and watch.state.phase is not Phase.RUNS for watch in left)
         _give_up_exits(left, is_excused=self._company.is_starting or self._company.others_start())
@@ -241,10 +229,10 @@ class _Watches:
         """Return the services that do not run, by name."""
         return {watch.name: watch.outcome for watch in self._services.values() if watch.state.problem}
 
-    def _examine(self, watch: _Watch, entry: Mapping[str, Any], nodes: Sequence[NodeCandidate]) -> ServiceState:
+    def _examine(self, watch: _Watch, service: Service, nodes: Sequence[Node]) -> ServiceState:
         """Pass over a broken replica, which may be starting for a day, unless this update changes it or its node."""
-        state = examine_service(entry, watch.tasks, nodes)
-        hosts = hosts_beyond_minimum(state, minimum_of(entry), watch.tasks, nodes)
+        state = examine_service(service, watch.tasks, nodes)
+        hosts = hosts_beyond_minimum(state, service.minimum, watch.tasks, nodes)
         if not (hosts and watch.name in self._health.spared and all(map(self._ctx.is_settled, hosts))):
             return state
         if watch.state.phase is not Phase.RUNS:
@@ -252,11 +240,11 @@ class _Watches:
             self._health.warn(f"service {watch.name} has no healthy replica on {where}; run `metalswarm status`")
         return replace(state, phase=Phase.RUNS, problem="", cause="")
 
-    def _note_activity(self, watch: _Watch, entry: Mapping[str, Any], nodes: Sequence[NodeCandidate]) -> None:
+    def _note_activity(self, watch: _Watch, service: Service, nodes: Sequence[Node]) -> None:
         watch.checkups, watch.doing = (), ""
         if watch.state.phase is Phase.STARTS:
-            watch.checkups = self._activity.checkups(entry, watch.tasks, nodes)
-            watch.doing = self._activity.describe(entry, watch.tasks, nodes, watch.checkups)
+            watch.checkups = self._activity.checkups(service, watch.tasks, nodes)
+            watch.doing = self._activity.describe(service, watch.tasks, nodes, watch.checkups)
 
     def _end_standstill(self, left: Sequence[_Watch], *, joining: bool) -> None:
         """Stop waiting for tasks that do not advance. Swarm goes on with them as before."""
@@ -275,16 +263,16 @@ class _Watches:
                 if watch.may_be_stuck:
                     watch.stop_waiting(patience.verdict(watch.checkups))
 
-    def _enforce_time_limit(self, api: DockerApi, watch: _Watch, entry: Mapping[str, Any], now: float) -> None:
+    def _enforce_time_limit(self, api: DockerApi, watch: _Watch, service: Service, now: float) -> None:
         """Stop a job whose time is over. The time begins with its first container, and includes all attempts."""
-        limit = time_limit_of(entry["Spec"]) if is_job(entry) else 0
+        limit = service.time_limit if service.is_job else 0
         if not limit or watch.state.phase in (Phase.RUNS, Phase.FAILS):
             return
         if watch.started_at is None:
-            has_run = any(task.state in ("running", "failed") for task in latest_run(entry, watch.tasks))
+            has_run = any(task.state in ("running", "failed") for task in latest_run(service, watch.tasks))
             watch.started_at = now if has_run else None
         elif now - watch.started_at >= limit:
-            stop_job(api, entry)
+            stop_job(api, service)
             watch.state = ServiceState(Phase.FAILS, "the job has failed", f"{TIME_LIMIT} of {limit} s")
 
     def _await_hosts(self, left: Sequence[_Watch], now: float, *, is_stopping: bool) -> None:
@@ -307,43 +295,38 @@ class _Watches:
         monitor = watch.monitor if any(task.created >= watch.since for task in watch.tasks) else _NOTICE_SECONDS
         watch.is_done = state.phase is Phase.RUNS and (watch.is_proved or now - watch.phase_since >= monitor)
 
-    def _place(
-        self, api: DockerApi, watch: _Watch, entry: Mapping[str, Any], nodes: Sequence[NodeCandidate], now: float
-    ) -> None:
+    def _place(self, api: DockerApi, watch: _Watch, service: Service, nodes: Sequence[Node], now: float) -> None:
         """Have Swarm place tasks again. Swarm does not always notice that a port or a node is free now."""
         waited = now - watch.phase_since
         if waited >= _REPLACE_SECONDS and not watch.is_placed_again:
             watch.is_placed_again = True
             # A forced update would also restart tasks that run, and repeat those of a job.
-            has_worked = is_job(entry) and watch.state.running
+            has_worked = service.is_job and watch.state.running
             if not (has_worked or any(task.state in ALIVE for task in watch.tasks)):
-                replace_tasks(api, entry)
+                replace_tasks(api, service)
         # A node that this run has drained takes the tasks after its restart.
-        service = service_of(entry)
         if waited >= _HOMELESS_SECONDS and not any(
-            fits(service, node) for node in nodes if DRAINED_LABEL in node.labels
+            service.fits(node) for node in nodes if DRAINED_LABEL in node.labels
         ):
             watch.give_up()
 
 
 def _running_places(tasks: Sequence[Task]) -> frozenset[tuple[int, str]]:
     """Return the replicas that run. A rolling update changes them, although their number repeats itself."""
-    return frozenset(place_of(task) for task in tasks if task.state == task.wanted == "running")
+    return frozenset(task.place for task in tasks if task.is_serving)
 
 
-def _follow_job(
-    api: DockerApi, watch: _Watch, entry: Mapping[str, Any], state: ServiceState, now: float
-) -> ServiceState:
+def _follow_job(api: DockerApi, watch: _Watch, service: Service, state: ServiceState, now: float) -> ServiceState:
     """Keep a completed job from running again, and return the state that counts for the wait."""
     if state.phase is Phase.RUNS:
-        retire_if_retried(api, entry, watch.tasks)
-    return _unless_idle(watch, entry, state, now)
+        retire_if_retried(api, service, watch.tasks)
+    return _unless_idle(watch, service, state, now)
 
 
-def _unless_idle(watch: _Watch, entry: Mapping[str, Any], state: ServiceState, now: float) -> ServiceState:
+def _unless_idle(watch: _Watch, service: Service, state: ServiceState, now: float) -> ServiceState:
     """Return the state of a job, which is final if Swarm starts no further task."""
-    states = {task.state for task in latest_run(entry, watch.tasks)}
-    if watch.busy_at is None or states - _ENDED:
+    states = {task.state for task in latest_run(service, watch.tasks)}
+    if watch.busy_at is None or states.difference(ENDED):
         watch.busy_at = now
     if state.phase is not Phase.STARTS or now - watch.busy_at < _IDLE_SECONDS:
         return state
@@ -372,7 +355,7 @@ def await_services(
     ctx: Context,
     cluster: str,
     managers: Managers,
-    services: Collection[str],
+    ids: Collection[str],
     company: Company | None = None,
     unchanged: Collection[str] = (),
     health: TaskHealth | None = None,
@@ -382,19 +365,19 @@ def await_services(
     Tasks may need a worker that still joins in this run. So the deadline begins when no worker is missing, and when
     all jobs have ended, because services may wait for a migration, or for a service of another stack.
 
-    :param services: IDs.
+    :param ids: of the services.
     :param unchanged: names of services that have run with these settings before. They are not monitored.
     :param health: by default, any of the services' tasks is restarted if it is missing from Swarm's DNS.
     :returns: the problem of each service that does not run, by name. The wait ends when no other attempt can help.
     """
     with managers() as api:
-        entries = [entry for entry in api.services() if entry["ID"] in services]
+        services = [service for service in api.services() if service.id in ids]
         nodes = len(api.nodes())
-    if not entries:
+    if not services:
         return {}
     company = company or Company()
-    watched = _Watches(ctx, cluster, entries, company, unchanged, health)
-    whole = max(own_update_seconds(entry, nodes, start=seconds_until_rollback(entry)) for entry in entries)
+    watched = _Watches(ctx, cluster, services, company, unchanged, health)
+    whole = max(own_update_seconds(service, nodes, start=seconds_until_rollback(service)) for service in services)
 
     def has_workers() -> bool | Pending:
         with managers() as api:
@@ -402,7 +385,7 @@ def await_services(
             left = watched.look(api, joining=True) if joining else []
         return Pending.awaiting(f"{', '.join(joining)} to join, or {_awaited(left)}") if left else True
 
-    jobs = {str(entry["Spec"]["Name"]) for entry in entries if is_job(entry)}
+    jobs = {service.name for service in services if service.is_job}
 
     def has_run_jobs() -> bool | Pending:
         with managers() as api:
@@ -422,12 +405,13 @@ def await_services(
         wait_until(what, probe, deadline=deadline, fail=Late.of, passing=PASSING_ERRORS)
 
     limits = ctx.fleet.deadlines
-    whole += limits.move if any(map(minimum_of, entries)) else 0  # a new replica may have to copy all data
+    if any(service.minimum for service in services):
+        whole += limits.move  # a new replica may have to copy all data
     await_result = partial(wait, "the result of the deployment is known", is_stable, limits.swarm + whole)
     try:
         wait("the services need no further node", has_workers, timeout(ctx, cluster))
         if jobs:
-            wait("the jobs have ended", has_run_jobs, job_seconds(ctx, entries))
+            wait("the jobs have ended", has_run_jobs, job_seconds(ctx, services))
         try:
             await_result()
         except Late:
@@ -457,18 +441,15 @@ def _awaited(left: Sequence[_Watch]) -> str:
     return f"{first.name} ({first.reason})" + (f" and {len(left) - 1} more" if len(left) > 1 else "")
 
 
-def _attempts(entry: Mapping[str, Any]) -> int:
+def _attempts(service: Service) -> int:
     """Return how often a task may exit. A job gets all the restarts that it asks for."""
-    policy = entry["Spec"]["TaskTemplate"].get("RestartPolicy") or {}
-    return max(ATTEMPTS, int(policy.get("MaxAttempts") or 0) + 1) if is_job(entry) else ATTEMPTS
+    is_limited_job = service.is_job and service.max_restarts < math.inf
+    return max(ATTEMPTS, int(service.max_restarts) + 1) if is_limited_job else ATTEMPTS
 
 
-def diagnose(ctx: Context, cluster: str, manager: DockerApi, entry: Mapping[str, Any]) -> tuple[ServiceState, str]:
-    """Return the state of a service, and what to do about its error.
-
-    :param entry: as the API lists it.
-    """
-    seen, service = read_swarm(manager, ctx.fleet, cluster), str(entry["ID"])
-    tasks = TaskErrors(ctx).explain(group_tasks(manager, [service]), seen.nodes, overcome=True)
-    state = examine_service(entry, tasks.get(service, ()), seen.nodes)
-    return state, advise(seen, str(entry["Spec"]["Name"]), state.cause)
+def diagnose(ctx: Context, cluster: str, manager: DockerApi, service: Service) -> tuple[ServiceState, str]:
+    """Return the state of a service, and what to do about its error."""
+    swarm, listed = read_swarm(manager, ctx.fleet, cluster), {service.id: manager.service_tasks([service.id])}
+    tasks = TaskErrors(ctx).explain(listed, swarm.nodes, overcome=True)[service.id]
+    state = examine_service(service, tasks, swarm.nodes)
+    return state, advise(swarm, service.name, state.cause)

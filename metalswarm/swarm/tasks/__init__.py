@@ -1,1 +1,1 @@
-"""Services and their tasks as the managers list them: placement, state and errors."""
+"""Decisions about the tasks of services when nodes change, and the errors of tasks."""

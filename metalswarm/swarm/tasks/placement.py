@@ -1,96 +1,19 @@
-"""Placement of services: nodes that may run their tasks, and the balance of replicas."""
+"""Placement of services: tasks that keep a node from leaving, and the balance of replicas."""
 
 import math
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass
 
-from metalswarm.compose.services.volumes import with_volumes
-from metalswarm.compose.syntax.constraints import ENGINE_LABELS, NODE_LABELS, Constraint, read_constraint
+from metalswarm.model.constraints import with_volumes
+from metalswarm.model.labels import REBALANCE_LABEL
+from metalswarm.model.node import Node
+from metalswarm.model.service import Service
+from metalswarm.model.task import ALIVE, Task, cause_of
 from metalswarm.settings.spec import Fleet, HostFacts, HostSpec, OnStuck
 
-_ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 
-# Source: swarmkit, design/task_model.md: states in which a task still has its container.
-ALIVE = ("starting", "running")
-WITH_CONTAINER = ("preparing", *ALIVE)
-"""States in which a task's host has its container, or is fetching the image for it."""
-
-
-@dataclass(frozen=True)
-class NodeCandidate:
-    """Node that may run tasks.
-
-    :ivar host: inventory name of its host.
-    :ivar name: host name that its engine reports.
-    :ivar open: accepts new tasks: the node is ready and active.
-    :ivar labels: of the node.
-    :ivar engine_labels: of its engine.
-    :ivar cpus: billionths of a processor, as in the API.
-    :ivar memory: bytes.
-    :ivar keeps_tasks: the node is ready, and active or paused.
-    """
-
-    id: str
-    host: str
-    name: str
-    role: str
-    open: bool
-    address: str = ""
-    os: str = ""
-    arch: str = ""
-    labels: Mapping[str, str] = field(default_factory=dict)
-    engine_labels: Mapping[str, str] = field(default_factory=dict)
-    cpus: int = 0
-    memory: int = 0
-    keeps_tasks: bool = field(default=True, compare=False)
-
-    def meets(self, constraint: Constraint) -> bool:
-        """Return True if the node meets a placement constraint. No node meets one with an unknown key."""
-        for prefix, labels in ((NODE_LABELS, self.labels), (ENGINE_LABELS, self.engine_labels)):
-            if constraint.key.startswith(prefix):
-                return constraint.accepts(labels.get(constraint.key.removeprefix(prefix), ""))
-        known = {
-            "node.id": self.id,
-            "node.hostname": self.name,
-            "node.ip": self.address,
-            "node.role": self.role,
-            "node.platform.os": self.os,
-            "node.platform.arch": self.arch,
-        }
-        return constraint.key in known and constraint.accepts(known[constraint.key])
-
-
-@dataclass(frozen=True)
-class Service:
-    """Service with its placement settings.
-
-    :ivar replicas: wanted number; None for a global service or a job.
-    :ivar platforms: (os, architecture) pairs of its image; empty means any.
-    :ivar updating: an update or rollback is running or paused.
-    :ivar is_endless: its tasks are meant to keep running, so Swarm also replaces one that ends with success.
-    :ivar max_restarts: how often Swarm restarts a replica that has failed.
-    """
-
-    id: str
-    name: str
-    replicas: int | None
-    constraints: tuple[str, ...] = ()
-    platforms: tuple[tuple[str, str], ...] = ()
-    labels: Mapping[str, str] = field(default_factory=dict)
-    updating: bool = False
-    is_endless: bool = False
-    max_restarts: float = math.inf
-
-
-def fits(service: Service, candidate: NodeCandidate) -> bool:
-    """Return True if constraints and platform allow the service on this node. Resources and ports are ignored."""
-    return all(candidate.meets(read_constraint(text)) for text in service.constraints) and _runs(
-        service.platforms, candidate
-    )
-
-
-def only_here(services: Iterable[Service], candidates: Iterable[NodeCandidate], node: str) -> tuple[Service, ...]:
+def only_here(services: Iterable[Service], candidates: Iterable[Node], node: str) -> tuple[Service, ...]:
     """Return the replicated services that can run on `node` and on no other open node, by name.
 
     :param candidates: nodes of the swarm. Those that leave too must not be open.
@@ -101,100 +24,17 @@ def only_here(services: Iterable[Service], candidates: Iterable[NodeCandidate], 
         return ()
     others = [candidate for candidate in known if candidate.open and candidate.id != node]
     # A volume moves to another node before this one leaves.
-    unbound = (replace(service, constraints=with_volumes(service.constraints)) for service in services)
+    unbound = (service.with_constraints(with_volumes(service.constraints)) for service in services)
     bound = [
         service
         for service in unbound
-        if service.replicas and fits(service, here) and not any(fits(service, candidate) for candidate in others)
+        if service.replicas and service.fits(here) and not any(service.fits(candidate) for candidate in others)
     ]
     return tuple(sorted(bound, key=lambda service: service.name))
 
 
-def _runs(platforms: tuple[tuple[str, str], ...], candidate: NodeCandidate) -> bool:
-    # Source: swarmkit, manager/scheduler/filter.go (PlatformFilter).
-    if not platforms or not candidate.os:
-        return True
-    arch = _ARCHITECTURES.get(candidate.arch, candidate.arch)
-    return any(
-        (not system or system == candidate.os) and (not wanted or _ARCHITECTURES.get(wanted, wanted) == arch)
-        for system, wanted in platforms
-    )
-
-
-# States of a task that no longer uses its node.
-# Source: swarmkit, design/task_model.md; API reference, TaskState.
-_FINISHED = frozenset({"complete", "failed", "shutdown", "rejected", "orphaned", "remove"})
 # States of a task that has run on its node. A rejected or preparing task has not.
 _AT_WORK = frozenset({"running", "complete", "failed", "shutdown", "orphaned", "remove"})
-
-
-@dataclass(frozen=True)
-class Task:
-    """Task in the managers' list.
-
-    :ivar service: ID.
-    :ivar slot: number of the replica; 0 for a service without replicas.
-    :ivar node: ID; empty if the task has no node.
-    :ivar wanted: desired state.
-    :ivar created: sortable timestamp.
-    :ivar message: last message of the scheduler or the engine.
-    :ivar changed: sortable time at which it has reached its state.
-    :ivar run: of a job; see :func:`metalswarm.cluster.job.run_of`.
-    """
-
-    id: str
-    service: str
-    slot: int
-    node: str
-    state: str
-    wanted: str
-    created: str
-    message: str = ""
-    changed: str = field(default="", compare=False)
-    run: str = ""
-
-
-# Source: swarmkit, design/task_model.md: states in which a task has no node yet.
-UNPLACED = ("new", "pending")
-# Source: moby, daemon/cluster/executor/container/errors.go: the container ran and ended.
-_EXITED = "task: non-zero exit"
-
-
-def has_exited(task: Task) -> bool:
-    """Return True if a task's container ran and ended with an error.
-
-    Another service may be missing then. A container that never ran lacks an image, a program or a folder.
-    """
-    return task.state == "failed" and task.message.startswith(_EXITED)
-
-
-def is_ending(task: Task) -> bool:
-    return task.state in ALIVE and task.wanted in ("shutdown", "remove")
-
-
-def cause_of(tasks: Iterable[Task], *, overcome: bool = False) -> str:
-    """Return the error that keeps a service's tasks from running, in Swarm's words; empty if there is none.
-
-    :param overcome: also count errors of replicas that have started since, for example after a rollback.
-    """
-    recent: list[Task] = []
-    started: set[tuple[int, str]] = set()
-    for task in sorted(tasks, key=lambda task: task.created, reverse=True):
-        if task.state in ("running", "complete", "shutdown") and not overcome:
-            started.add(place_of(task))
-        elif place_of(task) not in started and task.message:
-            recent.append(task)
-    failed = [task for task in recent if task.state in ("rejected", "failed")]
-    # Source: swarmkit, constraint_enforcer.go. The successor of such a task says why no other node takes it.
-    unable = [task for task in failed if not (has_exited(task) or "no longer meets constraints" in task.message)]
-    unplaced = [task for task in recent if task.state in UNPLACED]
-    # A rejected task holds its port for a moment. So its successor reports a conflict, which is not the cause.
-    return next((task.message for task in (*unable, *unplaced, *failed)), "")
-
-
-def place_of(task: Task) -> tuple[int, str]:
-    """Return what a task shares with its successors: the number of a replica, or the node of a global service."""
-    return task.slot, "" if task.slot else task.node
 
 
 @dataclass(frozen=True)
@@ -225,16 +65,14 @@ def left_on(tasks: Iterable[Task], node: str, names: Mapping[str, str]) -> tuple
     left = [
         task
         for task in tasks
-        if task.node == node
-        and task.state not in _FINISHED
-        and (task.wanted == "running" or task.state in ("starting", "running"))
+        if task.node == node and not task.has_ended and (task.wanted == "running" or task.state in ALIVE)
     ]
     found = sorted((names.get(task.service, task.id), task.state) for task in left)
     return tuple(Stuck(f"{name} ({state})", service=name, here=True) for name, state in found)
 
 
 def not_elsewhere(
-    tasks: Iterable[Task], services: Iterable[Service], candidates: Sequence[NodeCandidate], node: str
+    tasks: Iterable[Task], services: Iterable[Service], candidates: Sequence[Node], node: str
 ) -> tuple[Stuck, ...]:
     """Return services whose replicas last ran on this node and do not run on another one yet.
 
@@ -260,7 +98,7 @@ def not_elsewhere(
         Stuck(
             _describe(known[service], found, cause_of(histories[service])),
             homeless=all(map(_finds_others_full, found))
-            or not any(p.open and fits(known[service], p) for p in candidates),
+            or not any(p.open and known[service].fits(p) for p in candidates),
             service=known[service].name,
             error=cause_of(histories[service]),
         )
@@ -297,15 +135,12 @@ def _describe(service: Service, waiting: Sequence[Task], message: str) -> str:
     return f"{service.name}: {count} not running on another node ({states}{': ' + message if message else ''})"
 
 
-# Service label. The value `false` excludes the service from rebalancing.
-LABEL = "metalswarm.rebalance"
-
 MONITOR_SECONDS = 5.0
 """Swarm's default monitoring time after each replaced task (API reference, UpdateConfig.Monitor)."""
 
 
 def gaining(
-    services: Iterable[Service], tasks: Iterable[Task], candidates: Iterable[NodeCandidate], joined: Collection[str]
+    services: Iterable[Service], tasks: Iterable[Task], candidates: Iterable[Node], joined: Collection[str]
 ) -> tuple[Service, ...]:
     """Return the replicated services that a forced update would balance better, by name.
 
@@ -316,14 +151,15 @@ def gaining(
     """
     at_work: dict[str, Counter[str]] = {}
     for task in tasks:
-        if task.wanted == "running" and task.state == "running":
+        if task.is_serving:
             at_work.setdefault(task.service, Counter())[task.node] += 1
     known = tuple(candidates)
     found = []
     for service in services:
-        if not service.replicas or service.updating or service.labels.get(LABEL) == "false":
+        is_busy = service.is_updating or service.is_paused
+        if not service.replicas or is_busy or service.labels.get(REBALANCE_LABEL) == "false":
             continue
-        open_candidates = [candidate for candidate in known if candidate.open and fits(service, candidate)]
+        open_candidates = [candidate for candidate in known if candidate.open and service.fits(candidate)]
         counts = at_work.get(service.id, Counter())
         most = max((counts[candidate.id] for candidate in open_candidates), default=0)
         if any(counts[candidate.id] <= most - 2 for candidate in open_candidates if candidate.host in joined):

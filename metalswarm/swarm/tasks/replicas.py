@@ -3,7 +3,10 @@
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 
-from metalswarm.swarm.tasks.placement import LABEL, NodeCandidate, Service, Task, cause_of, fits
+from metalswarm.model.labels import REBALANCE_LABEL
+from metalswarm.model.node import Node
+from metalswarm.model.service import Service
+from metalswarm.model.task import Task, cause_of, replica_histories
 
 
 @dataclass(frozen=True)
@@ -34,7 +37,7 @@ class Replicas:
 
         :param changing: hosts that this run changes now.
         """
-        if self.others or (self.here > 1 and self.service.labels.get(LABEL) == "false"):
+        if self.others or (self.here > 1 and self.service.labels.get(REBALANCE_LABEL) == "false"):
             return False
         return bool(self.able or self.closed & frozenset(changing))
 
@@ -47,14 +50,10 @@ class Replicas:
 def count_replicas(
     services: Iterable[Service],
     tasks: Sequence[Task],
-    candidates: Sequence[NodeCandidate],
+    candidates: Sequence[Node],
     node: str,
-    everywhere: Collection[str],
 ) -> tuple[Replicas, ...]:
-    """Count the running replicas of the services that run on `node`, by name.
-
-    :param everywhere: IDs of the global services.
-    """
+    """Count the running replicas of the services that run on `node`, by name."""
     running: dict[str, list[str]] = {}
     for task in tasks:
         # A replica that is about to stop still serves, but replaces no other one.
@@ -64,10 +63,10 @@ def count_replicas(
     found = []
     for service in sorted(services, key=lambda service: service.name):
         nodes = running.get(service.id, [])
-        if ((service.replicas or 0) < 2 and service.id not in everywhere) or node not in nodes:
+        if ((service.replicas or 0) < 2 and not service.is_global) or node not in nodes:
             continue
-        fitting = [candidate for candidate in others if fits(service, candidate)]
-        broken = _broken_nodes(service, tasks) if service.id in everywhere else set()
+        fitting = [candidate for candidate in others if service.fits(candidate)]
+        broken = _broken_nodes(service, tasks) if service.is_global else set()
         found.append(
             Replicas(
                 service,
@@ -82,7 +81,5 @@ def count_replicas(
 
 def _broken_nodes(service: Service, tasks: Iterable[Task]) -> set[str]:
     """Return the nodes on which the task of a global service fails or has ended, so that waiting for it is useless."""
-    history: dict[str, list[Task]] = {}
-    for task in sorted((task for task in tasks if task.service == service.id), key=lambda task: task.created):
-        history.setdefault(task.node, []).append(task)
-    return {node for node, own in history.items() if cause_of(own) or own[-1].state == "complete"}
+    histories = replica_histories(task for task in tasks if task.service == service.id)
+    return {own[-1].node for own in histories if cause_of(own) or own[-1].state == "complete"}

@@ -1,14 +1,14 @@
 """Services that work on a node before its change, and must work again afterwards."""
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any
+from itertools import pairwise
 
-from metalswarm.cluster.job import mode_of
-from metalswarm.swarm.tasks.listing import service_of
-from metalswarm.swarm.tasks.placement import NodeCandidate, Task, cause_of, fits, has_exited, place_of
-from metalswarm.swarm.tasks.service_state import ATTEMPTS, most_attempts
+from metalswarm.model.node import Node
+from metalswarm.model.restarts import ATTEMPTS
+from metalswarm.model.service import Service
+from metalswarm.model.task import Task, cause_of, most_attempts, replica_histories
 
 # Age at which a restarted task has recovered, however long its predecessor lived.
 _RECOVERED_SECONDS = 120.0
@@ -16,20 +16,14 @@ _RECOVERED_SECONDS = 120.0
 _RESTART_SECONDS = 15.0
 
 
-def is_global(entry: Mapping[str, Any]) -> bool:
-    return mode_of(entry["Spec"]) == "Global"
-
-
 def restarted(tasks: Iterable[Task]) -> dict[Task, Task]:
     """Return the predecessor of each running task that replaces one which ended by itself."""
-    last: dict[object, Task] = {}
-    found = {}
-    for task in sorted(tasks, key=lambda task: task.created):
-        before = last.get((task.service, place_of(task)))
-        if task.state == "running" and before and (has_exited(before) or before.state == "complete"):
-            found[task] = before
-        last[task.service, place_of(task)] = task
-    return found
+    pairs = (pair for history in replica_histories(tasks) for pair in pairwise(history))
+    return {
+        task: before
+        for before, task in pairs
+        if task.state == "running" and (before.has_exited or before.state == "complete")
+    }
 
 
 def steady_on(tasks: Sequence[Task], node: str, now: datetime) -> frozenset[str]:
@@ -40,15 +34,10 @@ def steady_on(tasks: Sequence[Task], node: str, now: datetime) -> frozenset[str]
     """
     looping = set()
     for task, before in restarted(tasks).items():
-        born, earlier = (datetime.fromisoformat(f"{one.created}Z") for one in (task, before))
-        cycle = (born - earlier).total_seconds()
-        if (now - born).total_seconds() < min(_RECOVERED_SECONDS, 2 * cycle + _RESTART_SECONDS):
+        cycle = task.created_at - before.created_at
+        if now.timestamp() - task.created_at < min(_RECOVERED_SECONDS, 2 * cycle + _RESTART_SECONDS):
             looping.add(task)
-    return frozenset(
-        task.service
-        for task in tasks
-        if task.node == node and task.state == task.wanted == "running" and task not in looping
-    )
+    return frozenset(task.service for task in tasks if task.node == node and task.is_serving and task not in looping)
 
 
 @dataclass(frozen=True)
@@ -67,19 +56,15 @@ class Missing:
         return f"{self.name}: {self.cause or 'not running yet'}"
 
 
-def find_missing(
-    entry: Mapping[str, Any], tasks: Sequence[Task], node: NodeCandidate, *, ended: Collection[str]
-) -> Missing | None:
+def find_missing(service: Service, tasks: Sequence[Task], node: Node, *, ended: Collection[str]) -> Missing | None:
     """Check a service after a node's change: a global one must run on this node, any other one on some node.
 
-    :param entry: the service, as the API lists it.
     :param ended: IDs of the tasks that had failed before the node was reactivated.
     """
-    service = service_of(entry)
-    if service.replicas == 0 or not fits(service, node):
+    if service.replicas == 0 or not service.fits(node):
         return None
-    own = [task for task in tasks if task.id not in ended and (task.node == node.id or not is_global(entry))]
-    if any(task.state == task.wanted == "running" for task in own):
+    own = [task for task in tasks if task.id not in ended and (task.node == node.id or not service.is_global)]
+    if any(task.is_serving for task in own):
         return None
-    unable = [task for task in own if task.state in ("rejected", "failed") and not has_exited(task)]
+    unable = [task for task in own if task.has_failed and not task.has_exited]
     return Missing(service.name, cause_of(own), most_attempts(unable) >= ATTEMPTS)

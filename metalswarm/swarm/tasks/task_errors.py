@@ -10,8 +10,9 @@ from metalswarm.errors import Cancelled, MetalError, SettingsError
 from metalswarm.host.escape_codes import strip_escape_codes
 from metalswarm.host.script import HostScript
 from metalswarm.masking import knows_stack_secrets, masked, masked_output
+from metalswarm.model.node import Node
+from metalswarm.model.task import Task, cause_of
 from metalswarm.swarm.stacks_values import read_values
-from metalswarm.swarm.tasks.placement import NodeCandidate, Task, cause_of
 
 _SECONDS = 8.0
 _LONGEST = 200
@@ -40,11 +41,11 @@ class TaskErrors:
         self._silent: set[str] = set()
 
     def explain(
-        self, tasks: Mapping[str, Sequence[Task]], nodes: Sequence[NodeCandidate], *, overcome: bool = False
+        self, tasks: Mapping[str, Sequence[Task]], nodes: Sequence[Node], *, overcome: bool = False
     ) -> dict[str, Sequence[Task]]:
         """Return the tasks with their errors explained, by the service's ID.
 
-        :param overcome: see :func:`metalswarm.swarm.tasks.placement.cause_of`.
+        :param overcome: see :func:`metalswarm.model.task.cause_of`.
         """
         hosts = {node.id: node.host for node in nodes}
         explained: dict[str, Sequence[Task]] = {}
@@ -57,7 +58,7 @@ class TaskErrors:
             ]
         return explained
 
-    def last_output(self, tasks: Sequence[Task], nodes: Sequence[NodeCandidate]) -> list[str]:
+    def last_output(self, tasks: Sequence[Task], nodes: Sequence[Node]) -> list[str]:
         """Return the last lines of the newest of these tasks that has exited or was unhealthy."""
         hosts = {node.id: node.host for node in nodes}
         ended = [task for task in tasks if _kind_of(task.message)[0] == "output" and task.node in hosts]

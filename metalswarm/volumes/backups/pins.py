@@ -8,6 +8,7 @@ from metalswarm.compose.services.volumes import is_system_path, pin_of
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.host.connection import connect_quietly
+from metalswarm.model.labels import SERVICE_LABEL
 from metalswarm.volumes.backups.repositories import BACKUP, run_job
 from metalswarm.volumes.decisions.mounts import is_within, pinned_directories, with_devices
 from metalswarm.volumes.records.hosts import RunNotes
@@ -16,8 +17,6 @@ from metalswarm.volumes.stock.census_spec import Copy
 from metalswarm.volumes.stock.copies import read_stock
 from metalswarm.wait import Pending, wait_until
 
-_SERVICE = "com.docker.swarm.service.name"
-
 
 class Pin:
     """The directories of a pinned service on one host."""
@@ -25,7 +24,7 @@ class Pin:
     def __init__(self, record: Record, host: str, name: str) -> None:
         ctx, seen = record.ctx, record.look()
         backups = ctx.fleet.clusters[record.cluster].backup.volumes
-        mounts = [mount for service in seen.entries if pin_of(service) == name for mount in seen.mounts_of(service)]
+        mounts = [mount for service in seen.services if pin_of(service.name) == name for mount in service.mounts]
         self._ctx, self._host, self._name = ctx, host, name
         self._is_home = seen.bindings[name].host == host
         self._devices = read_stock(ctx, ctx.access(host)).devices
@@ -35,7 +34,7 @@ class Pin:
         """Return the names of the services and containers that can write one of the directories now."""
         with DockerApi(connect_quietly(self._ctx, self._host)) as api:
             return {
-                (container.get("Labels") or {}).get(_SERVICE) or container["Names"][0].removeprefix("/")
+                (container.get("Labels") or {}).get(SERVICE_LABEL) or container["Names"][0].removeprefix("/")
                 for container in api.containers()
                 if any(map(self._is_written_through, container.get("Mounts") or ()))
             }

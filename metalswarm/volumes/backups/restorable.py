@@ -4,9 +4,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
 from metalswarm.context import Context
+from metalswarm.model.volume import Binding
 from metalswarm.volumes.backups.repositories import read_catalog
 from metalswarm.volumes.decisions.doubts import Doubt, give_up, restore_by_hand
-from metalswarm.volumes.spec import Binding
 
 
 @dataclass(frozen=True)

@@ -5,10 +5,10 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from metalswarm.compose.services.image_volumes import StackService, named_in, with_image_volumes
-from metalswarm.compose.services.volumes import Mount, absolute
+from metalswarm.compose.services.volumes import absolute
+from metalswarm.model.volume import Binding, Mount
 from metalswarm.volumes.decisions.doubts import Choice, Doubt, entries, is_abandoned
 from metalswarm.volumes.decisions.mounts import holds_data
-from metalswarm.volumes.spec import Binding
 from metalswarm.volumes.stock.census_spec import DATA, Anonymous, Census
 
 

@@ -4,8 +4,10 @@ import posixpath
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 
-from metalswarm.compose.services.volumes import PINNED, Consumer, Mount, is_pin, pin_of
+from metalswarm.compose.services.volumes import Consumer, is_pin, pin_of
 from metalswarm.compose.syntax.names import PORTAINER
+from metalswarm.model.labels import PINNED
+from metalswarm.model.volume import Mount
 from metalswarm.volumes.decisions.mounts import directory_of, holds_data, is_excluded, is_within
 
 

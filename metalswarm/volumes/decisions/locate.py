@@ -10,9 +10,9 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 
 from metalswarm.compose.services.volumes import is_pin
+from metalswarm.model.volume import Binding
 from metalswarm.settings.sections.limits import Limits
 from metalswarm.volumes.decisions.doubts import Choice, Doubt, entries, give_up, is_abandoned, restore_by_hand
-from metalswarm.volumes.spec import Binding
 from metalswarm.volumes.stock.census_spec import DATA, LOST, UNREACHABLE, Census, Copy, Kind
 
 

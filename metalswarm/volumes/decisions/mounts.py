@@ -8,7 +8,9 @@ import posixpath
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 
-from metalswarm.compose.services.volumes import DISPOSABLE, Mount, is_system_path, local_device
+from metalswarm.compose.services.volumes import is_system_path, local_device
+from metalswarm.model.labels import DISPOSABLE
+from metalswarm.model.volume import Mount
 
 
 def is_within(path: str, directory: str) -> bool:

@@ -4,7 +4,8 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from metalswarm.compose.services.volumes import Consumer, is_pin, pin_of
-from metalswarm.volumes.spec import Binding, Group, Host
+from metalswarm.model.volume import Binding
+from metalswarm.volumes.spec import Group, Host
 
 
 def released(consumers: Collection[Consumer]) -> set[str]:

@@ -2,17 +2,18 @@
 
 from dataclasses import replace
 
-from metalswarm.compose.services.volumes import Consumer, Mount, is_disposable
+from metalswarm.compose.services.volumes import Consumer, is_disposable
 from metalswarm.context import Context
+from metalswarm.model.volume import Mount
 from metalswarm.volumes.decisions.coverage import Gap, find_gaps, with_anonymous
 from metalswarm.volumes.decisions.mounts import with_devices
 from metalswarm.volumes.inspecting.survey import survey
 from metalswarm.volumes.records.known import Known
-from metalswarm.volumes.records.observe import Seen
+from metalswarm.volumes.records.observe import SwarmVolumes
 from metalswarm.volumes.records.record import Record
 
 
-def observe_gaps(ctx: Context, cluster: str, seen: Seen) -> list[Gap]:
+def observe_gaps(ctx: Context, cluster: str, seen: SwarmVolumes) -> list[Gap]:
     """Ask a host of each service."""
     return _gaps(ctx, cluster, seen, survey(ctx, cluster, seen, Known(), ask_hosts=True))
 
@@ -26,7 +27,7 @@ def gaps_of_images(record: Record, known: Known) -> list[Gap]:
     return [gap for gap in _gaps(record.ctx, record.cluster, seen, known) if gap not in declared]
 
 
-def _gaps(ctx: Context, cluster: str, seen: Seen, known: Known) -> list[Gap]:
+def _gaps(ctx: Context, cluster: str, seen: SwarmVolumes, known: Known) -> list[Gap]:
     """Return the gaps of all services; none if the cluster has no volume backups."""
     backups = ctx.fleet.clusters[cluster].backup.volumes
     if backups is None:
@@ -38,16 +39,16 @@ def _gaps(ctx: Context, cluster: str, seen: Seen, known: Known) -> list[Gap]:
     ]
 
 
-def _mounts(seen: Seen, known: Known, service: Consumer) -> list[Mount]:
+def _mounts(seen: SwarmVolumes, known: Known, service: Consumer) -> list[Mount]:
     elsewhere = {*known.remote} - {*known.devices}
-    declared = with_devices(seen.mounts_of(service.name), known.devices)
+    declared = with_devices(seen.by_name[service.name].mounts, known.devices)
     mounts = [replace(mount, driver="other") if mount.source in elsewhere else mount for mount in declared]
-    labels = seen.labels_of(service.name)
+    labels = seen.by_name[service.name].all_labels
     mounts = [mount for mount in mounts if not (mount.is_anonymous and is_disposable(labels, mount.target))]
     return with_anonymous(mounts, known.anonymous.get(service.name, ()))
 
 
-def _bound_with(seen: Seen, service: Consumer) -> set[str]:
+def _bound_with(seen: SwarmVolumes, service: Consumer) -> set[str]:
     """Compare the hosts too, because a task on another host writes a different volume of the same name."""
     hosts = {*seen.running_on(service.name)}
     return {name for name, binding in seen.bindings.items() if hosts <= {binding.host}}

@@ -3,16 +3,17 @@
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
-from metalswarm.compose.services.volumes import VOLUME_LABEL, Consumer, is_pin
+from metalswarm.compose.services.volumes import Consumer, is_pin
 from metalswarm.context import Context
 from metalswarm.errors import PlanRefused
+from metalswarm.model.labels import VOLUME_LABEL
 from metalswarm.volumes.backups.restorable import offer_backups
 from metalswarm.volumes.decisions.doubts import Doubt, refusal
 from metalswarm.volumes.decisions.locate import Evidence, Found, locate
 from metalswarm.volumes.decisions.plan import find_groups
 from metalswarm.volumes.records.hosts import RunNotes, list_hosts
 from metalswarm.volumes.records.known import Known
-from metalswarm.volumes.records.observe import Seen
+from metalswarm.volumes.records.observe import SwarmVolumes
 from metalswarm.volumes.records.witnesses import recall, witnesses_of
 from metalswarm.volumes.spec import Group, Host
 from metalswarm.volumes.stock.census import measure_copies, take_census
@@ -28,7 +29,7 @@ class Review:
     :ivar found, doubts: by volume. One that is in neither has no data yet.
     """
 
-    seen: Seen
+    seen: SwarmVolumes
     census: Census
     groups: Sequence[Group]
     found: Mapping[str, Found]
@@ -108,12 +109,12 @@ class Review:
         return ""
 
 
-def groups_of(ctx: Context, cluster: str, seen: Seen, consumers: Collection[Consumer]) -> list[Group]:
+def groups_of(ctx: Context, cluster: str, seen: SwarmVolumes, consumers: Collection[Consumer]) -> list[Group]:
     remote = ctx.shared(RunNotes).remote.get(cluster, ())
     return find_groups(consumers, seen.bindings, list_hosts(ctx, cluster, seen), remote)
 
 
-def review(ctx: Context, cluster: str, seen: Seen, consumers: Collection[Consumer]) -> Review:
+def review(ctx: Context, cluster: str, seen: SwarmVolumes, consumers: Collection[Consumer]) -> Review:
     """Find the current copy of each volume of these services, and of each bound one."""
     has_volumes = seen.bindings or any(one.written for one in consumers)
     groups = groups_of(ctx, cluster, seen, consumers) if has_volumes else []
@@ -129,7 +130,7 @@ def review(ctx: Context, cluster: str, seen: Seen, consumers: Collection[Consume
         remembered=recall(ctx, cluster, witnesses_of(seen)) if census.silent else Known(),
         askable=_askable_members(ctx, hosts),
         shared=_shared_volumes(seen, consumers),
-        forgotten=set(ctx.shared(RunNotes).deployed.get(cluster, ())).difference(seen.entries),
+        forgotten=set(ctx.shared(RunNotes).deployed.get(cluster, ())).difference(seen.by_name),
     )
     found, doubts = {}, {}
     for group in groups:
@@ -142,13 +143,13 @@ def review(ctx: Context, cluster: str, seen: Seen, consumers: Collection[Consume
     return Review(seen, census, groups, found, offer_backups(ctx, cluster, seen.bindings, doubts))
 
 
-def _ask_members_and_homes(ctx: Context, seen: Seen, hosts: Collection[Host]) -> Census:
+def _ask_members_and_homes(ctx: Context, seen: SwarmVolumes, hosts: Collection[Host]) -> Census:
     in_bindings = {host for binding in seen.bindings.values() for host in (binding.host, *binding.abandoned)}
     newcomers = {host.name for host in hosts if not host.node} - in_bindings
     return take_census(ctx, {host.name for host in hosts} | in_bindings, newcomers=newcomers)
 
 
-def _remote_volumes(seen: Seen, census: Census, groups: Sequence[Group]) -> set[str]:
+def _remote_volumes(seen: SwarmVolumes, census: Census, groups: Sequence[Group]) -> set[str]:
     """Return the unbound volumes that have another driver or mount options on a host, and no local data in use."""
     remote = set()
     for name in {name for group in groups for name in group.volumes}.difference(seen.bindings):
@@ -164,7 +165,7 @@ def _askable_members(ctx: Context, hosts: Collection[Host]) -> list[Host]:
     return [host for host in members if not off_limits(ctx, host.name)]
 
 
-def _shared_volumes(seen: Seen, consumers: Collection[Consumer]) -> set[str]:
+def _shared_volumes(seen: SwarmVolumes, consumers: Collection[Consumer]) -> set[str]:
     services = (*consumers, *seen.foreign(beside=consumers))
     return {name for service in services if service.obstacle for name in service.volumes}
 
@@ -179,7 +180,7 @@ class _ClusterFacts:
     :ivar forgotten: services of the last deployment that the swarm does not have.
     """
 
-    seen: Seen
+    seen: SwarmVolumes
     remembered: Known
     askable: Sequence[Host]
     shared: Collection[str]

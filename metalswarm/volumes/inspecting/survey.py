@@ -8,12 +8,11 @@ from metalswarm.context import Context
 from metalswarm.deployment.image_volumes import names_in_swarm
 from metalswarm.errors import ClusterError, HostError
 from metalswarm.host.connection import connect_quietly
-from metalswarm.swarm.redundancy.observe import minimum_of
 from metalswarm.volumes.decisions.plan import find_groups, unbound_data
 from metalswarm.volumes.decisions.snapshots import restored_from
 from metalswarm.volumes.records.hosts import RunNotes, list_hosts
 from metalswarm.volumes.records.known import Known, digest_members
-from metalswarm.volumes.records.observe import Seen
+from metalswarm.volumes.records.observe import SwarmVolumes
 from metalswarm.volumes.stock.census import take_census
 from metalswarm.volumes.stock.census_spec import Kind
 from metalswarm.volumes.stock.copies import list_anonymous, off_limits
@@ -28,7 +27,7 @@ class _HostFacts:
     devices: Mapping[str, str]
 
 
-def survey(ctx: Context, cluster: str, seen: Seen, last: Known, *, ask_hosts: bool) -> Known:
+def survey(ctx: Context, cluster: str, seen: SwarmVolumes, last: Known, *, ask_hosts: bool) -> Known:
     """Return the data on the hosts. A volume that is not bound yet counts for the host on which it is used.
 
     :param ask_hosts: ask them about anonymous and remote volumes, which the managers do not know.
@@ -57,21 +56,21 @@ def survey(ctx: Context, cluster: str, seen: Seen, last: Known, *, ask_hosts: bo
         homes=_homes(ctx, cluster, seen, last, ask_hosts=ask_hosts),
         replaced=_replaced(ctx, seen, last),
         replicas=_hosts_of_replicas(ctx, cluster, seen, last),
-        image_volumes=names_in_swarm(seen.entries.values()),
+        image_volumes=names_in_swarm(seen.services),
     )
 
 
-def _hosts_of_replicas(ctx: Context, cluster: str, seen: Seen, last: Known) -> dict[str, tuple[str, ...]]:
+def _hosts_of_replicas(ctx: Context, cluster: str, seen: SwarmVolumes, last: Known) -> dict[str, tuple[str, ...]]:
     """Keep the earlier entries of the members without a node, about which a new swarm knows nothing."""
     outside = {spec.name for spec in ctx.fleet.members(cluster) if not seen.node_of(spec.name)}
     hosts = {volume: outside.intersection(earlier) for volume, earlier in last.replicas.items()}
-    services = (service for service in seen.consumers if minimum_of(seen.entries[service.name]))
+    services = (service for service in seen.consumers if seen.by_name[service.name].minimum)
     for volume in (volume for service in services for volume in service.written):
         hosts.setdefault(volume, set()).update(seen.ever_on(seen.writers_of(volume)))
     return {volume: tuple(sorted(names)) for volume, names in hosts.items() if names}
 
 
-def _ask_hosts(ctx: Context, seen: Seen, last: Known) -> _HostFacts:
+def _ask_hosts(ctx: Context, seen: SwarmVolumes, last: Known) -> _HostFacts:
     """Ask one host of each service for its anonymous volumes, and for the definitions of its unbound ones."""
     anonymous = _anonymous(ctx, seen, last.anonymous)
     unbound, hosts = set[str](), set[str]()
@@ -85,7 +84,7 @@ def _ask_hosts(ctx: Context, seen: Seen, last: Known) -> _HostFacts:
     return _HostFacts(remote, anonymous, devices)
 
 
-def _hosts_of_volumes(seen: Seen, consumers: Collection[Consumer], bindable: Collection[str]) -> dict[str, str]:
+def _hosts_of_volumes(seen: SwarmVolumes, consumers: Collection[Consumer], bindable: Collection[str]) -> dict[str, str]:
     """Return the host of each volume's binding, or else the only host of its writers."""
     hosts = {}
     for name in bindable:
@@ -95,7 +94,9 @@ def _hosts_of_volumes(seen: Seen, consumers: Collection[Consumer], bindable: Col
     return hosts | {name: binding.host for name, binding in seen.bindings.items()}
 
 
-def _hosts_of_unbound_data(seen: Seen, facts: _HostFacts, bindable: Collection[str]) -> dict[str, tuple[str, ...]]:
+def _hosts_of_unbound_data(
+    seen: SwarmVolumes, facts: _HostFacts, bindable: Collection[str]
+) -> dict[str, tuple[str, ...]]:
     managed = {service.name: service for service in seen.managed()}
     hosts = {}
     for listed in seen.consumers:
@@ -109,7 +110,7 @@ def _hosts_of_unbound_data(seen: Seen, facts: _HostFacts, bindable: Collection[s
     return hosts
 
 
-def _replaced(ctx: Context, seen: Seen, last: Known) -> dict[str, tuple[str, ...]]:
+def _replaced(ctx: Context, seen: SwarmVolumes, last: Known) -> dict[str, tuple[str, ...]]:
     """Follow the copies that a backup has replaced. A binding names them only until their hosts return."""
     census = take_census(ctx, {node.host for node in seen.nodes if node.open and node.host in last.replaced})
     copies = {
@@ -127,7 +128,9 @@ def _replaced(ctx: Context, seen: Seen, last: Known) -> dict[str, tuple[str, ...
     return replaced
 
 
-def _homes(ctx: Context, cluster: str, seen: Seen, last: Known, *, ask_hosts: bool) -> dict[str, tuple[str, ...]]:
+def _homes(
+    ctx: Context, cluster: str, seen: SwarmVolumes, last: Known, *, ask_hosts: bool
+) -> dict[str, tuple[str, ...]]:
     """Keep the earlier hosts of volumes, which a swarm forgets when a binding ends or a backup is restored."""
     members = {*ctx.fleet.clusters[cluster].hosts, *(node.host for node in seen.nodes)}
     bound = {(name, one.host) for name, one in seen.bindings.items()}
@@ -141,27 +144,26 @@ def _homes(ctx: Context, cluster: str, seen: Seen, last: Known, *, ask_hosts: bo
     return homes
 
 
-def _anonymous(ctx: Context, seen: Seen, last: Mapping[str, tuple[str, ...]]) -> dict[str, tuple[str, ...]]:
+def _anonymous(ctx: Context, seen: SwarmVolumes, last: Mapping[str, tuple[str, ...]]) -> dict[str, tuple[str, ...]]:
     """Ask one host of each service."""
     found: dict[str, set[str]] = {}
     asked = set()
-    for service in seen.entries:
+    for service in seen.by_name:
         for host in seen.running_on(service):
             if service not in found and host not in asked and not off_limits(ctx, host):
                 asked.add(host)
                 try:
                     listed = list_anonymous(connect_quietly(ctx, host))
-                    for name in (name for name in seen.entries if host in seen.running_on(name)):
+                    for name in (name for name in seen.by_name if host in seen.running_on(name)):
                         found[name] = {volume.path for volume in listed if volume.service == name}
                 except (ClusterError, HostError) as error:
                     ctx.run.progress(f"{host}: cannot list its anonymous volumes ({error.brief})")
-    paths = {service: _with_data(seen, service, found.get(service, last.get(service, ()))) for service in seen.entries}
+    paths = {service: _with_data(seen, service, found.get(service, last.get(service, ()))) for service in seen.by_name}
     return {service: own for service, own in paths.items() if own}
 
 
-def _with_data(seen: Seen, service: str, paths: Collection[str]) -> tuple[str, ...]:
+def _with_data(seen: SwarmVolumes, service: str, paths: Collection[str]) -> tuple[str, ...]:
     """Leave out the disposable paths, and those that only an old container has as anonymous volumes."""
-    named = {mount.target for mount in seen.mounts_of(service) if mount.source} if paths else ()
-    return tuple(
-        sorted(path for path in paths if path not in named and not is_disposable(seen.labels_of(service), path))
-    )
+    running = seen.by_name[service]
+    named = {mount.target for mount in running.mounts if mount.source}
+    return tuple(sorted(path for path in paths if path not in named and not is_disposable(running.all_labels, path)))

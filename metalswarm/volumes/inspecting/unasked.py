@@ -10,7 +10,7 @@ from metalswarm.settings.sections.limits import Limits
 from metalswarm.settings.spec import Fleet
 from metalswarm.volumes.decisions.doubts import Doubt, give_up, is_abandoned
 from metalswarm.volumes.inspecting.review import Review
-from metalswarm.volumes.records.observe import Seen
+from metalswarm.volumes.records.observe import SwarmVolumes
 
 
 def possible_members(fleet: Fleet, cluster: str) -> set[str]:
@@ -30,7 +30,7 @@ def accounted_for(now: Review) -> set[str]:
     }
 
 
-def unseen_copies(host: str, seen: Seen, wanted: Iterable[Consumer], limits: Limits) -> list[Doubt]:
+def unseen_copies(host: str, seen: SwarmVolumes, wanted: Iterable[Consumer], limits: Limits) -> list[Doubt]:
     """Return a doubt for each volume that an unasked host may have. The host is silent, and leaves or is erased.
 
     :param wanted: services of the Compose files.

@@ -7,6 +7,7 @@ from typing import Any
 
 from metalswarm.actions import Action, Line, Verb, named
 from metalswarm.compose.previews.changes import Plans, StacksUpdate
+from metalswarm.compose.previews.recorded import recorded_services
 from metalswarm.compose.services.volumes import Consumer, is_pin, pin_of
 from metalswarm.settings.codec import decode
 from metalswarm.settings.spec import Fleet
@@ -19,12 +20,7 @@ def consumers_of(plans: Plans) -> list[Consumer]:
 
 def _writers(plans: Plans) -> dict[str, Consumer]:
     """Return a service that writes each volume. It is a job only if no other service does."""
-    jobs = {
-        name
-        for plan in plans.values()
-        for name, service in plan.get("services", {}).items()
-        if str(service.get("deploy.mode")).endswith("-job")
-    }
+    jobs = {service.name for service in recorded_services(plans) if service.is_job}
     jobs_first = sorted(consumers_of(plans), key=lambda consumer: consumer.name not in jobs)
     return {name: one for one in jobs_first if not one.obstacle for name in one.written if not is_pin(name)}
 

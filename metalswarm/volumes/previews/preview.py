@@ -7,8 +7,10 @@ from functools import cached_property
 from metalswarm.actions import Action, Line, Verb, named
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.previews.changes import StacksUpdate
+from metalswarm.compose.previews.recorded import recorded_service
 from metalswarm.compose.services.volumes import BY_HAND, Consumer, is_disposable, is_pin, pin_of
 from metalswarm.compose.syntax.constraints import facts_of
+from metalswarm.model.volume import Binding
 from metalswarm.settings.spec import Availability, Fleet, OnLeave
 from metalswarm.volumes.decisions.coverage import describe_new_pins
 from metalswarm.volumes.decisions.doubts import describe_choices, give_up, is_abandoned
@@ -16,7 +18,7 @@ from metalswarm.volumes.decisions.pinning import placement_edit
 from metalswarm.volumes.decisions.plan import choose_hosts, find_groups, released, unbound_data
 from metalswarm.volumes.previews.announce import consumers_of
 from metalswarm.volumes.records.known import Known, digest_members
-from metalswarm.volumes.spec import Binding, Group, Host
+from metalswarm.volumes.spec import Group, Host
 
 _OUT_OF_SERVICE = "the host is out of service"
 _DOWN = ", with downtime during the last part of the copy"
@@ -104,7 +106,7 @@ class VolumesUpdate:
         services = {name: keys for plan in self.stacks.now.values() for name, keys in plan.get("services", {}).items()}
         for name in sorted(self.known.anonymous.keys() & services.keys()):
             paths = [path for path in self.known.anonymous[name] if not is_disposable(services[name], path)]
-            if paths and not services[name]["deploy.mode"].endswith("-job"):
+            if paths and not recorded_service(name, services[name]).is_job:
                 yield Line(
                     f"service {name} restarts, so that its anonymous volume at {', '.join(paths)} gets a name. "
                     "If the files cannot be kept, the update refuses",

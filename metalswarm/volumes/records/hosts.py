@@ -11,10 +11,11 @@ from metalswarm.compose.syntax.constraints import facts_of
 from metalswarm.context import Context
 from metalswarm.deployment.deploy import read_stacks
 from metalswarm.deployment.image_volumes import image_notes, names_in_swarm
-from metalswarm.settings.spec import HOST_LABEL, Availability
+from metalswarm.model.labels import HOST_LABEL
+from metalswarm.settings.spec import Availability
 from metalswarm.swarm.spec import merged_labels
 from metalswarm.volumes.decisions.related import find_related
-from metalswarm.volumes.records.observe import Seen
+from metalswarm.volumes.records.observe import SwarmVolumes
 from metalswarm.volumes.spec import Host
 
 
@@ -70,7 +71,7 @@ class RunNotes:
     warn: Callable[[str], None] = lambda text: None
 
 
-def read_declared(ctx: Context, cluster: str, seen: Seen | None = None) -> Declared:
+def read_declared(ctx: Context, cluster: str, seen: SwarmVolumes | None = None) -> Declared:
     """Read the Compose files, once in each update, and add the volumes of the images that this update has asked.
 
     :param seen: also add the volumes that the other services have from their images.
@@ -79,7 +80,7 @@ def read_declared(ctx: Context, cluster: str, seen: Seen | None = None) -> Decla
     if cluster not in declared:
         has_stacks = ctx.fleet.clusters[cluster].has_stacks
         declared[cluster] = _declared_in(read_stacks(ctx, cluster, ctx.folder).normal if has_stacks else {})
-    names = {**(names_in_swarm(seen.entries.values()) if seen else {}), **image_notes(ctx, cluster).names}
+    names = {**(names_in_swarm(seen.services) if seen else {}), **image_notes(ctx, cluster).names}
     if not any(names.values()):
         return declared[cluster]
     stacks = declared[cluster].stacks
@@ -118,7 +119,7 @@ def _is_expected(ctx: Context, host: str) -> bool:
     return is_busy(ctx, host) or not (ctx.is_settled(host) or ctx.slots.is_passed_over(host))
 
 
-def list_hosts(ctx: Context, cluster: str, seen: Seen) -> list[Host]:
+def list_hosts(ctx: Context, cluster: str, seen: SwarmVolumes) -> list[Host]:
     """Return the members of the settings, and the other nodes of the swarm."""
     notes = ctx.shared(RunNotes)
     tasks: dict[str, list[Consumer]] = {}
@@ -134,7 +135,8 @@ def list_hosts(ctx: Context, cluster: str, seen: Seen) -> list[Host]:
         takes = bool(usable and node and node.open and node.id not in notes.vacated and not is_busy(ctx, name))
         found[name] = Host(
             name,
-            node and replace(node, role=facts["node.role"], labels=merged_labels(node.labels, spec.labels, name)),
+            node
+            and replace(node, wanted_role=facts["node.role"], labels=merged_labels(node.labels, spec.labels, name)),
             facts,
             keeps=not spec.given_up and spec.availability is not Availability.DRAIN,
             takes=takes,

@@ -4,18 +4,18 @@ import json
 from collections.abc import Callable, Collection, Mapping, Sequence
 
 from metalswarm.actions import Action, Verb
-from metalswarm.compose.services.volumes import HERE, PINNED, VOLUME_LABEL, bound_volumes, with_volumes
 from metalswarm.context import Context
 from metalswarm.docker.api import PASSING_ERRORS, DockerApi, EngineRefused
+from metalswarm.model.constraints import with_volumes
+from metalswarm.model.labels import HERE, PINNED, VOLUME_LABEL
+from metalswarm.model.volume import Binding
 from metalswarm.settings.codec import encode
 from metalswarm.swarm.labels import Changes, change_labels
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.tasks.forced_update import replace_tasks
 from metalswarm.swarm.tasks.jobs import retire_before_update
-from metalswarm.swarm.tasks.listing import service_of
 from metalswarm.volumes.records.hosts import RunNotes
-from metalswarm.volumes.records.observe import UNASKED_LABEL, Seen, consumer_of, observe, read_bindings
-from metalswarm.volumes.spec import Binding
+from metalswarm.volumes.records.observe import UNASKED_LABEL, SwarmVolumes, consumer_of, observe, read_bindings
 from metalswarm.wait import Pending, wait_until
 
 
@@ -50,7 +50,7 @@ class Record:
             passing=PASSING_ERRORS,
         )
 
-    def look(self) -> Seen:
+    def look(self) -> SwarmVolumes:
         return self.ask(lambda api: observe(api, self.ctx.fleet, self.cluster))
 
     def write(self, bindings: Mapping[str, Binding | None]) -> None:
@@ -79,13 +79,12 @@ class Record:
         def call(api: DockerApi) -> None:
             bindings = {name: one for name, one in read_bindings(api).items() if name not in without and not one.source}
             for node in api.nodes():
-                found = node["Spec"].get("Labels") or {}
-                labels = {key: value for key, value in found.items() if not key.startswith(VOLUME_LABEL)}
-                labels |= {f"{VOLUME_LABEL}{name}": HERE for name, one in bindings.items() if one.node == node["ID"]}
-                if labels != found:
-                    spec = {**node["Spec"], "Labels": labels}
-                    retire_before_update(api, node["ID"], spec)
-                    api.node_update(node["ID"], int(node["Version"]["Index"]), spec)
+                labels = {key: value for key, value in node.labels.items() if not key.startswith(VOLUME_LABEL)}
+                labels |= {f"{VOLUME_LABEL}{name}": HERE for name, one in bindings.items() if one.node == node.id}
+                if labels != node.labels:
+                    spec = {**node.spec, "Labels": labels}
+                    retire_before_update(api, node.id, spec)
+                    api.node_update(node, spec)
 
         self.ask(call)
 
@@ -93,8 +92,8 @@ class Record:
         """Replace the tasks of a service."""
 
         def call(api: DockerApi) -> bool | Pending:
-            entry = api.service(service)
-            return entry is None or replace_tasks(api, entry) or Pending(f"{service} is being updated")
+            current = api.service(service)
+            return current is None or replace_tasks(api, current) or Pending(f"{service} is being updated")
 
         self.ask(call)
 
@@ -102,9 +101,8 @@ class Record:
         """Scale a service to no replicas."""
 
         def call(api: DockerApi) -> None:
-            if (entry := api.service(service)) and service_of(entry).replicas:
-                spec = {**entry["Spec"], "Mode": {"Replicated": {"Replicas": 0}}}
-                api.service_update(entry["ID"], int(entry["Version"]["Index"]), spec)
+            if (current := api.service(service)) and current.replicas:
+                api.service_update(current.scaled(0))
                 self.ctx.run.record(Action(Verb.UPDATE_SERVICE, self.cluster, service))
 
         self.ask(call)
@@ -113,10 +111,9 @@ class Record:
         """Give a service the label of a pin, which restarts no task. Jobs are left out, as in :meth:`constrain`."""
 
         def call(api: DockerApi) -> None:
-            entry = api.service(service)
-            if entry and service_of(entry).replicas is not None:
-                labels = {**(entry["Spec"].get("Labels") or {}), PINNED: "true"}
-                api.service_update(entry["ID"], int(entry["Version"]["Index"]), {**entry["Spec"], "Labels": labels})
+            current = api.service(service)
+            if current and current.replicas is not None:
+                api.service_update(current.with_labels({PINNED: "true"}))
 
         self.ask(call)
 
@@ -131,19 +128,16 @@ class Record:
         """
 
         def call(api: DockerApi) -> None:
-            entry = api.service(service)
-            if entry is None or (found := service_of(entry)).replicas is None:
+            current = api.service(service)
+            if current is None or current.replicas is None:
                 return
-            bound = {*bound_volumes(found.constraints), *volumes}
-            wanted = with_volumes(found.constraints if own is None else own, bound)
-            if with_volumes(wanted) != with_volumes(found.constraints):
+            wanted = with_volumes(current.constraints if own is None else own, {*current.bound_volumes, *volumes})
+            if with_volumes(wanted) != with_volumes(current.constraints):
                 self.ctx.shared(RunNotes).placed_early.add(self.cluster)
-            if wanted != found.constraints:
-                template = dict(entry["Spec"]["TaskTemplate"])
-                template["Placement"] = {**(template.get("Placement") or {}), "Constraints": wanted}
-                spec = {**entry["Spec"], "TaskTemplate": template}
-                if (spec.get("UpdateConfig") or {}).get("Order") == "start-first" and consumer_of(entry).exclusive:
-                    spec["UpdateConfig"] = {**spec["UpdateConfig"], "Order": "stop-first"}
-                api.service_update(found.id, int(entry["Version"]["Index"]), spec)
+            if wanted != current.constraints:
+                placed = current.with_constraints(wanted)
+                if current.starts_first and consumer_of(current).exclusive:
+                    placed = placed.with_spec(UpdateConfig={**current.spec["UpdateConfig"], "Order": "stop-first"})
+                api.service_update(placed)
 
         self.ask(call)

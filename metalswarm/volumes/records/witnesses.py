@@ -16,7 +16,7 @@ from metalswarm.host.connection import connect_quietly
 from metalswarm.parallel import in_parallel
 from metalswarm.swarm.spec import WITNESS_FILE
 from metalswarm.volumes.records.known import Known, read_known
-from metalswarm.volumes.records.observe import Seen
+from metalswarm.volumes.records.observe import SwarmVolumes
 from metalswarm.volumes.stock.copies import off_limits
 
 _WITNESSES_PER_ROLE = 3
@@ -44,11 +44,12 @@ class _Answers:
         self.files: dict[str, dict[str, _Sightings | None]] = {}
 
 
-def witnesses_of(seen: Seen) -> list[str]:
+def witnesses_of(seen: SwarmVolumes) -> list[str]:
     """Return some managers and some workers in service. Workers outlast the loss of all managers."""
     hosts = []
     for role in ("manager", "worker"):
-        hosts += sorted(node.host for node in seen.nodes if node.open and node.role == role)[:_WITNESSES_PER_ROLE]
+        in_role = sorted(node.host for node in seen.nodes if node.open and node.wanted_role == role)
+        hosts += in_role[:_WITNESSES_PER_ROLE]
     return hosts
 
 
@@ -70,7 +71,7 @@ def recall(ctx: Context, cluster: str, witnesses: Collection[str] = ()) -> Known
     )
 
 
-def share(ctx: Context, cluster: str, seen: Seen, known: Known) -> None:
+def share(ctx: Context, cluster: str, seen: SwarmVolumes, known: Known) -> None:
     """Replace the files that :func:`recall` has read."""
     answers, wanted = ctx.shared(_Answers), _Sightings(cluster, known.homes, known.rivals)
     with answers.lock:

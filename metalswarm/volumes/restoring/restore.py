@@ -9,16 +9,17 @@ from metalswarm.advice import on_host
 from metalswarm.compose.services.volumes import is_pin
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault, PlanRefused
+from metalswarm.model.volume import Binding
 from metalswarm.settings.sections.requirements import spell_size
 from metalswarm.volumes.backups.pins import Pin
 from metalswarm.volumes.backups.repositories import fetch
 from metalswarm.volumes.decisions.snapshots import Snapshot
 from metalswarm.volumes.inspecting.review import Review, refuse
 from metalswarm.volumes.move import await_running, clean_up, finish_moves, stop_services
-from metalswarm.volumes.records.observe import Seen
+from metalswarm.volumes.records.observe import SwarmVolumes
 from metalswarm.volumes.records.record import Record
 from metalswarm.volumes.restoring.restore_plan import FromBackup, FromCopy, Source
-from metalswarm.volumes.spec import Binding, Group
+from metalswarm.volumes.spec import Group
 from metalswarm.volumes.stock.census_spec import Copy, Marker
 from metalswarm.volumes.stock.copies import Volume
 from metalswarm.volumes.stock.transfer import Paths, Transfer, end_transfer
@@ -47,7 +48,7 @@ def _check_answers(now: Review, name: str) -> None:
         raise _refusal(name, f"is on {host}, which does not answer", cure)
 
 
-def _check_writers(record: Record, seen: Seen, name: str, stopping: Collection[str]) -> None:
+def _check_writers(record: Record, seen: SwarmVolumes, name: str, stopping: Collection[str]) -> None:
     host = seen.bindings[name].host
     cure = f"stop these containers on {host}"
     if not is_pin(name):
@@ -88,12 +89,12 @@ def restore_in_place(record: Record, now: Review, sources: Mapping[str, Source],
     _check_finished(record.look(), sources)
 
 
-def by_host(seen: Seen, volumes: Collection[str]) -> dict[str, list[str]]:
+def by_host(seen: SwarmVolumes, volumes: Collection[str]) -> dict[str, list[str]]:
     hosts = sorted({seen.bindings[name].host for name in volumes})
     return {host: [name for name in volumes if seen.bindings[name].host == host] for host in hosts}
 
 
-def _switched(before: Binding, seen: Seen, name: str, copy: str) -> Binding:
+def _switched(before: Binding, seen: SwarmVolumes, name: str, copy: str) -> Binding:
     node = seen.node_of(before.host)
     if node is None or seen.bindings.get(name) != before:
         raise PlanRefused(
@@ -110,7 +111,7 @@ def _stop_writers(record: Record, restored: Collection[str]) -> None:
             Pin(record, host, name).await_unused(ctx.fleet.deadlines.drain)
 
 
-def _check_finished(seen: Seen, volumes: Collection[str]) -> None:
+def _check_finished(seen: SwarmVolumes, volumes: Collection[str]) -> None:
     for name in volumes:
         if seen.bindings[name].is_moving:
             raise HostError(

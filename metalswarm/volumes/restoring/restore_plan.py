@@ -4,11 +4,10 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from metalswarm.cluster.job import is_job
 from metalswarm.errors import InputError, PlanRefused
 from metalswarm.swarm.tasks.jobs import can_retire
 from metalswarm.volumes.decisions.snapshots import Catalog, Snapshot
-from metalswarm.volumes.records.observe import Seen
+from metalswarm.volumes.records.observe import SwarmVolumes
 from metalswarm.volumes.stock.census_spec import Census, Copy, Kind, series_of
 
 # Hosts take their backups independently, so those of one run can be minutes apart.
@@ -207,23 +206,23 @@ def _spell(copy: Copy) -> str:
     return f"{copy.host}/{copy.directory}"
 
 
-def volumes_by_stack(seen: Seen, excluded: Collection[str]) -> dict[str, list[str]]:
+def volumes_by_stack(seen: SwarmVolumes, excluded: Collection[str]) -> dict[str, list[str]]:
     """Return the volumes with backups that the services of each Docker stack write."""
     volumes: dict[str, set[str]] = {}
     for service in seen.consumers:
         saved = {name for name in service.written if name in seen.bindings and name not in excluded}
-        volumes.setdefault(seen.stack_of(service.name), set()).update(saved)
+        volumes.setdefault(seen.by_name[service.name].stack, set()).update(saved)
     return {stack: sorted(names) for stack, names in volumes.items() if stack and names}
 
 
-def describe_effects(seen: Seen, volumes: Collection[str], excluded: Collection[str]) -> Iterator[str]:
+def describe_effects(seen: SwarmVolumes, volumes: Collection[str], excluded: Collection[str]) -> Iterator[str]:
     """Name the services that stop, and the volumes of the same Docker stacks that stay as they are."""
     bound = seen.bound_to(volumes)
-    jobs = [name for name in bound if is_job(seen.entries[name])]
+    jobs = [name for name in bound if seen.by_name[name].is_job]
     if services := [name for name in bound if name not in jobs]:
         yield f"these services stop and start again: {', '.join(services)}"
     for job in jobs:
-        if not can_retire(seen.entries[job], seen.tasks_of(job), seen.nodes):
+        if not can_retire(seen.by_name[job], seen.tasks_of(job), seen.nodes):
             yield f"job {job} MAY RUN AGAIN on the restored data, because it has not ended or was deployed by hand"
     for stack, names in volumes_by_stack(seen, excluded).items():
         others = [name for name in names if name not in volumes]

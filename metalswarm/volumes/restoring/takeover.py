@@ -6,15 +6,16 @@ from metalswarm.actions import Action, Verb
 from metalswarm.cluster.eviction import undo_heal
 from metalswarm.errors import PlanRefused
 from metalswarm.machine.fencing import ensure_off
+from metalswarm.model.node import Node
+from metalswarm.model.volume import Binding
 from metalswarm.settings.sections.limits import Limits
-from metalswarm.swarm.tasks.placement import NodeCandidate
 from metalswarm.volumes.backups.repositories import read_catalog
 from metalswarm.volumes.decisions.snapshots import Catalog, Snapshot
 from metalswarm.volumes.move import await_running, finish_moves
 from metalswarm.volumes.records.hosts import RunNotes, loses_member
 from metalswarm.volumes.records.record import Record
 from metalswarm.volumes.restoring.restore import download
-from metalswarm.volumes.spec import Binding, Group
+from metalswarm.volumes.spec import Group
 from metalswarm.wait import Pending, wait_until
 
 
@@ -57,7 +58,7 @@ def _consented_backup(limits: Limits, catalog: Catalog, volume: str, binding: Bi
     )
 
 
-def restore_lost(record: Record, group: Group, times: Mapping[str, str], target: NodeCandidate) -> None:
+def restore_lost(record: Record, group: Group, times: Mapping[str, str], target: Node) -> None:
     """Restore volumes of a dead host on another one. Their services start when all of them are there.
 
     :param times: of the backups that `limits.restore` names, by volume.
@@ -87,9 +88,7 @@ def _await_down(record: Record, host: str) -> None:
     """Refuse a host that is only on hold, or whose SSH server has failed. It still has the latest writes."""
 
     def probe() -> bool | Pending:
-        own = {node.id for node in record.look().nodes if node.host == host}
-        nodes = record.ask(lambda api: api.nodes())
-        is_ready = any(node["ID"] in own and node["Status"]["State"] == "ready" for node in nodes)
+        is_ready = any(node.host == host and node.ready for node in record.ask(lambda api: api.nodes()))
         return Pending("its node is ready, so no backup replaces its data") if is_ready else True
 
     fleet = record.ctx.fleet

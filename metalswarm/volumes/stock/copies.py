@@ -19,13 +19,12 @@ from metalswarm.errors import ClusterError
 from metalswarm.host.connection import BRIEF_SECONDS, connect_quietly
 from metalswarm.host.marker import read_marker
 from metalswarm.host.script import HostScript
+from metalswarm.model.labels import SERVICE_LABEL, TASK_LABEL
 from metalswarm.settings.access import Access
 from metalswarm.settings.codec import decode, encode
 from metalswarm.ssh.session import Ssh
 from metalswarm.volumes.stock.census_spec import DATA, LOST, Anonymous, Copy, Kind, Marker, Stock, Usage
 
-_SERVICE = "com.docker.swarm.service.name"
-_TASK = "com.docker.swarm.task.id"
 _ANONYMOUS = re.compile("[0-9a-f]{64}")
 
 _LIST_COPIES = HostScript.load(__package__, "list-copies.sh")
@@ -121,9 +120,11 @@ def list_anonymous(ssh: Ssh) -> list[Anonymous]:
     """Return the anonymous volumes of the tasks on a host, including those that their images declare."""
     with DockerApi(ssh) as api:
         return [
-            Anonymous(ssh.access.host, labels[_SERVICE], labels.get(_TASK, ""), mount["Destination"], mount["Name"])
+            Anonymous(
+                ssh.access.host, labels[SERVICE_LABEL], labels.get(TASK_LABEL, ""), mount["Destination"], mount["Name"]
+            )
             for container in api.containers()
-            if _SERVICE in (labels := container.get("Labels") or {})
+            if SERVICE_LABEL in (labels := container.get("Labels") or {})
             for mount in container.get("Mounts") or ()
             if mount.get("RW") and _ANONYMOUS.fullmatch(mount.get("Name") or "")
         ]
@@ -144,7 +145,7 @@ class Volume:
         """Return the running containers that can write to it: the name of the service or container, by ID."""
         with DockerApi(self.ssh) as api:
             return {
-                one["Id"]: (one.get("Labels") or {}).get(_SERVICE) or one["Names"][0].removeprefix("/")
+                one["Id"]: (one.get("Labels") or {}).get(SERVICE_LABEL) or one["Names"][0].removeprefix("/")
                 for one in api.containers()
                 if any(mount.get("Name") == self.name and mount.get("RW") for mount in one.get("Mounts") or ())
             }

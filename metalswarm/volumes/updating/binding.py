@@ -10,7 +10,7 @@ from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import SILENT, HostError
 from metalswarm.locks import cluster_lock
-from metalswarm.swarm.tasks.listing import service_of
+from metalswarm.model.volume import Binding
 from metalswarm.volumes.decisions.doubts import describe_copy, is_abandoned
 from metalswarm.volumes.decisions.locate import Found, older_copies
 from metalswarm.volumes.decisions.snapshots import restored_from
@@ -18,9 +18,9 @@ from metalswarm.volumes.inspecting.review import Review, review
 from metalswarm.volumes.move import await_running, finish_moves, longest_grace
 from metalswarm.volumes.records.hosts import RunNotes, read_declared
 from metalswarm.volumes.records.lock import lock_for_update
-from metalswarm.volumes.records.observe import Seen, read_bindings
+from metalswarm.volumes.records.observe import SwarmVolumes, read_bindings
 from metalswarm.volumes.records.record import Record
-from metalswarm.volumes.spec import Binding, Group
+from metalswarm.volumes.spec import Group
 from metalswarm.volumes.stock.census import measure_copies
 from metalswarm.volumes.stock.census_spec import DATA, Census, Copy, Kind, Marker
 from metalswarm.volumes.stock.copies import Volume
@@ -63,7 +63,7 @@ def bind(record: Record, wanted: Collection[Consumer] | None = None, *, hosts: C
     return review(ctx, record.cluster, record.look(), consumers)
 
 
-def pin_running(record: Record, seen: Seen) -> None:
+def pin_running(record: Record, seen: SwarmVolumes) -> None:
     """Pin the running services that get a pin from their files, so that :func:`bind` finds their directories.
 
     Otherwise the pin would be placed like a new volume, on any host. Needs :func:`volumes_lock`.
@@ -98,7 +98,7 @@ def _stop_replaced(record: Record, before: Review) -> None:
                 f"and another service writes its volume {volume}. `pulumi up --refresh` removes it",
             )
         if displaced and before.census.is_running(found.host):
-            grace = longest_grace(before.seen.entries[service] for service in displaced)
+            grace = longest_grace(before.seen.by_name[service] for service in displaced)
             _await_stopped(record.ctx, found.host, volume, displaced, grace)
 
 
@@ -110,7 +110,7 @@ def _meeting_writers(before: Review, volume: str) -> tuple[set[str], set[str]]:
     if not (present and before.unsettled(volume)):
         return present, set()
     ours = {consumer.name for consumer in seen.consumers if not consumer.obstacle}
-    return present, {service for service in (writers & ours) - present if service_of(seen.entries[service]).replicas}
+    return present, {service for service in (writers & ours) - present if seen.by_name[service].replicas}
 
 
 def _await_stopped(ctx: Context, host: str, volume: str, services: set[str], grace: int) -> None:

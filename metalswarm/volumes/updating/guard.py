@@ -20,7 +20,7 @@ from metalswarm.volumes.inspecting.review import Review, groups_of, refuse
 from metalswarm.volumes.inspecting.unasked import unseen_copies
 from metalswarm.volumes.records.hosts import RunNotes, list_hosts, loses_member, read_declared
 from metalswarm.volumes.records.lock import lock_for_update
-from metalswarm.volumes.records.observe import Seen, observe
+from metalswarm.volumes.records.observe import SwarmVolumes, observe
 from metalswarm.volumes.records.record import Record
 from metalswarm.volumes.records.witnesses import recall, witnesses_of
 from metalswarm.volumes.spec import Group
@@ -214,7 +214,7 @@ def before_erase(ctx: Context, host: str, access: Access | None) -> None:
             before_drain(ctx, cluster, host, swarm)
 
 
-def _await_answer(ctx: Context, cluster: str) -> Seen | None:
+def _await_answer(ctx: Context, cluster: str) -> SwarmVolumes | None:
     """Ask a swarm that has answered in this update, which may have caused an election. None if it stays silent."""
     try:
         with any_manager(ctx, cluster)() as manager:
@@ -245,7 +245,7 @@ def _await_spare_vote(record: Record, host: str) -> None:
 
 
 def erased_data(
-    ctx: Context, host: str, access: Access | None, answers: Mapping[str, Seen | None], *, leaving: bool = False
+    ctx: Context, host: str, access: Access | None, answers: Mapping[str, SwarmVolumes | None], *, leaving: bool = False
 ) -> list[Doubt]:
     """Return the data that an installation of a host would destroy.
 
@@ -271,7 +271,7 @@ def erased_data(
     return doubts + last_copies(ctx, host, None, answers)
 
 
-def _answers(ctx: Context, swarms: Mapping[str, tuple[str | None, Seen]]) -> dict[str, Seen | None]:
+def _answers(ctx: Context, swarms: Mapping[str, tuple[str | None, SwarmVolumes]]) -> dict[str, SwarmVolumes | None]:
     return {cluster: swarms[cluster][1] if cluster in swarms else None for cluster in ctx.fleet.clusters}
 
 
@@ -315,13 +315,13 @@ def _wanted(ctx: Context) -> list[Consumer] | None:
         return None
 
 
-def _close_node(ctx: Context, host: str) -> dict[str, tuple[str | None, Seen]]:
+def _close_node(ctx: Context, host: str) -> dict[str, tuple[str | None, SwarmVolumes]]:
     """Let no volume move to the present node of a host, and return the ID and answers of each cluster's swarm.
 
     After a lost state, the node has not left, and Swarm lists it as ready while its disks are erased. A silent swarm is
     not asked again for other hosts of this run.
     """
-    notes, found = ctx.shared(RunNotes), dict[str, tuple[str | None, Seen]]()
+    notes, found = ctx.shared(RunNotes), dict[str, tuple[str | None, SwarmVolumes]]()
     for name, cluster in ctx.fleet.clusters.items():
         if name in notes.silent:
             continue

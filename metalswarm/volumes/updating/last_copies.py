@@ -4,19 +4,19 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from metalswarm.compose.normal_form import has_docker
-from metalswarm.compose.services.min_replicas import MIN_REPLICAS
 from metalswarm.compose.services.volumes import Consumer, is_pin, pin_of
 from metalswarm.compose.stacks import read_sources
 from metalswarm.compose.syntax.constraints import facts_of
 from metalswarm.context import Context
 from metalswarm.errors import PlanRefused
+from metalswarm.model.labels import MIN_REPLICAS
 from metalswarm.settings.spec import Fleet
 from metalswarm.swarm.redundancy.observe import count_replicas, read_minimums
 from metalswarm.swarm.stacks_values import read_values
 from metalswarm.volumes.decisions.doubts import Doubt, give_up, is_abandoned
 from metalswarm.volumes.records.hosts import RunNotes, read_declared
 from metalswarm.volumes.records.known import read_known
-from metalswarm.volumes.records.observe import Seen, consumer_of
+from metalswarm.volumes.records.observe import SwarmVolumes, consumer_of
 from metalswarm.volumes.spec import Host
 from metalswarm.volumes.stock.census_spec import DATA, Stock
 
@@ -36,7 +36,9 @@ class _Shortage:
     is_last: bool = False
 
 
-def last_copies(ctx: Context, host: str, stock: Stock | None, answers: Mapping[str, Seen | None]) -> list[Doubt]:
+def last_copies(
+    ctx: Context, host: str, stock: Stock | None, answers: Mapping[str, SwarmVolumes | None]
+) -> list[Doubt]:
     """Return the copies on a host whose services are not known to have enough healthy replicas on other hosts.
 
     :param stock: None if the host does not answer.
@@ -56,13 +58,12 @@ def last_copies(ctx: Context, host: str, stock: Stock | None, answers: Mapping[s
     return doubts
 
 
-def _below_minimum(ctx: Context, cluster: str, host: str, seen: Seen) -> Iterator[_Shortage]:
+def _below_minimum(ctx: Context, cluster: str, host: str, seen: SwarmVolumes) -> Iterator[_Shortage]:
     """Yield the volumes of the swarm's services that have too few healthy replicas."""
-    entries = seen.entries.values()
-    for count in count_replicas(ctx, read_minimums(ctx, cluster, entries), entries, seen.tasks, seen.nodes):
+    for count in count_replicas(ctx, read_minimums(ctx, cluster, seen.services), seen):
         if count.holds_without(host):
             continue
-        service = consumer_of(seen.entries[count.service.name])
+        service = consumer_of(count.service)
         why = f"{service.name} has {count.describe(without=host)}"
         # A service that was restored or created again has no tasks that tell where its data is.
         is_suspected = _may_have_run(ctx.fleet, host, seen, service.name) or _fitted(ctx.fleet, cluster, host, service)
@@ -72,7 +73,7 @@ def _below_minimum(ctx: Context, cluster: str, host: str, seen: Seen) -> Iterato
             yield _Shortage(volume, why, cure if is_last else count.cure, is_suspected, is_last)
 
 
-def _not_deployed(ctx: Context, cluster: str, host: str, seen: Seen) -> Iterator[_Shortage]:
+def _not_deployed(ctx: Context, cluster: str, host: str, seen: SwarmVolumes) -> Iterator[_Shortage]:
     """Yield the volumes of the Compose files whose services the swarm lacks, as it may after a restore."""
     was_checked = host in ctx.shared(RunNotes).cleared
     if was_checked or not (seen.node_of(host) or _may_belong(ctx.fleet, cluster, host)):
@@ -156,7 +157,7 @@ def _fitted(fleet: Fleet, cluster: str, host: str, service: Consumer) -> bool:
     return Host(host, None, facts_of(fleet.hosts[host])).fits([service])
 
 
-def _may_have_run(fleet: Fleet, host: str, seen: Seen, service: str) -> bool:
+def _may_have_run(fleet: Fleet, host: str, seen: SwarmVolumes, service: str) -> bool:
     """Swarm forgets the tasks of a removed node. So any member without a node may have a copy, unless it is blank."""
     if host in seen.ever_on([service]):
         return True

@@ -5,36 +5,33 @@ copied, and the named volume has every write from that moment on. Then the servi
 """
 
 from collections.abc import Collection, Mapping, Sequence
-from typing import Any
 
 from metalswarm.actions import Action, Verb
 from metalswarm.advice import restart_docker
-from metalswarm.cluster.job import is_job
 from metalswarm.compose.services.image_volumes import services_of
-from metalswarm.compose.services.volumes import Mount
 from metalswarm.deployment.changed import with_named_volumes
 from metalswarm.deployment.image_volumes import image_notes
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import ClusterError, HostError
 from metalswarm.host.connection import connect_quietly
+from metalswarm.model.service import Service
+from metalswarm.model.task import ALIVE
+from metalswarm.model.volume import Binding, Mount
 from metalswarm.parallel import in_parallel
-from metalswarm.swarm.redundancy.observe import minimum_of
-from metalswarm.swarm.tasks.listing import service_of
 from metalswarm.volumes.decisions.anonymous import Naming
 from metalswarm.volumes.inspecting.review import refuse
 from metalswarm.volumes.move import await_running, longest_grace
 from metalswarm.volumes.records.hosts import read_declared
 from metalswarm.volumes.records.lock import lock_for_update
-from metalswarm.volumes.records.observe import Seen
+from metalswarm.volumes.records.observe import SwarmVolumes
 from metalswarm.volumes.records.record import Record
-from metalswarm.volumes.spec import Binding
 from metalswarm.volumes.stock.census import take_census
 from metalswarm.volumes.stock.census_spec import DATA, Anonymous, Kind, Marker
 from metalswarm.volumes.stock.copies import Volume, list_anonymous, off_limits
 from metalswarm.wait import Pending, wait_until
 
 
-def find_namings(record: Record, seen: Seen, host: str = "") -> list[Naming]:
+def find_namings(record: Record, seen: SwarmVolumes, host: str = "") -> list[Naming]:
     """Return the services whose anonymous volumes need names. Nothing is changed.
 
     :param host: look only at the services that run there.
@@ -55,9 +52,9 @@ def find_namings(record: Record, seen: Seen, host: str = "") -> list[Naming]:
     namings = [
         Naming(
             files[name],
-            seen.mounts_of(name),
+            seen.by_name[name].mounts,
             found[name],
-            has_replicas=_has_replicas(seen.entries[name]),
+            has_replicas=_has_replicas(seen.by_name[name]),
             unseen=_first(hosts_of[name] - asked),
             bindings=seen.bindings,
             written={volume for consumer in seen.consumers for volume in consumer.written},
@@ -70,15 +67,15 @@ def find_namings(record: Record, seen: Seen, host: str = "") -> list[Naming]:
     return [naming for naming in namings if naming.volumes]
 
 
-def _hosts_of_services(seen: Seen, host: str) -> dict[str, set[str]]:
+def _hosts_of_services(seen: SwarmVolumes, host: str) -> dict[str, set[str]]:
     """Leave out jobs. Each of their runs has started empty so far, so their next deployment is early enough."""
-    own = (name for name, entry in seen.entries.items() if name not in seen.by_hand and not is_job(entry))
+    own = (name for name, service in seen.by_name.items() if name not in seen.by_hand and not service.is_job)
     hosts_of = {name: {*seen.running_on(name)} for name in own}
     return {name: hosts for name, hosts in hosts_of.items() if not host or host in hosts}
 
 
 def _of_tasks(
-    answers: Mapping[str, Sequence[Anonymous]], seen: Seen, services: Collection[str]
+    answers: Mapping[str, Sequence[Anonymous]], seen: SwarmVolumes, services: Collection[str]
 ) -> dict[str, list[Anonymous]]:
     """Return the volumes of these services, by service. Tasks that Swarm is stopping are left out."""
     wanted, found = {task.id for task in seen.tasks if task.wanted == "running"}, dict[str, list[Anonymous]]()
@@ -88,8 +85,8 @@ def _of_tasks(
     return found
 
 
-def _has_replicas(entry: Mapping[str, Any]) -> bool:
-    return (service_of(entry).replicas or 0) > 1 and not minimum_of(entry)
+def _has_replicas(service: Service) -> bool:
+    return (service.replicas or 0) > 1 and not service.minimum
 
 
 def _first(hosts: Collection[str]) -> str:
@@ -110,7 +107,7 @@ def _ask(record: Record, hosts: Collection[str]) -> dict[str, Sequence[Anonymous
     return {host: listed for host, listed in in_parallel(ask, sorted(hosts)).items() if listed is not None}
 
 
-def give_names(record: Record, seen: Seen, namings: Sequence[Naming]) -> None:
+def give_names(record: Record, seen: SwarmVolumes, namings: Sequence[Naming]) -> None:
     """Restart the services with named volumes, one after the other. Needs the lock of the volumes."""
     for naming in namings:
         lock_for_update(record)
@@ -124,7 +121,7 @@ def give_names(record: Record, seen: Seen, namings: Sequence[Naming]) -> None:
         record.write(bindings)
         record.label()
         _mount(record, service, [*naming.volumes.values()], bindings)
-        _await_new_tasks(record, seen.entries[service], naming.volumes)
+        _await_new_tasks(record, seen.by_name[service], naming.volumes)
         for host in {binding.host for binding in bindings.values()}:
             await_running(record, [service], host)
 
@@ -139,7 +136,7 @@ def _take(record: Record, naming: Naming, volume: Anonymous) -> None:
     named.take(volume.id)
 
 
-def _bind(record: Record, seen: Seen, naming: Naming, volume: Anonymous) -> Binding:
+def _bind(record: Record, seen: SwarmVolumes, naming: Naming, volume: Anonymous) -> Binding:
     name, node = naming.volumes[volume].source, seen.node_of(volume.host)
     copy = naming.census.usable(name, volume.host) if naming.is_taken(volume) else None
     marker = (copy and copy.marker) or Marker().successor()
@@ -150,24 +147,24 @@ def _bind(record: Record, seen: Seen, naming: Naming, volume: Anonymous) -> Bind
 
 def _mount(record: Record, service: str, mounts: Sequence[Mount], bound: Collection[str]) -> None:
     def call(api: DockerApi) -> None:
-        if entry := api.service(service):
-            api.service_update(entry["ID"], int(entry["Version"]["Index"]), with_named_volumes(entry, mounts, bound))
+        if current := api.service(service):
+            api.service_update(with_named_volumes(current, mounts, bound))
 
     record.ask(call)
 
 
-def _await_new_tasks(record: Record, entry: Mapping[str, Any], volumes: Collection[Anonymous]) -> None:
+def _await_new_tasks(record: Record, service: Service, volumes: Collection[Anonymous]) -> None:
     """Wait until Swarm has replaced each old task. Until then, the managers do not know which volume it writes."""
-    ctx, service, old = record.ctx, entry["Spec"]["Name"], {volume.task: volume.host for volume in volumes}
+    ctx, old = record.ctx, {volume.task: volume.host for volume in volumes}
 
     def probe() -> bool | Pending:
-        tasks = record.look().tasks_of(service)
-        left = sorted(old[task.id] for task in tasks if task.id in old and task.state in ("starting", "running"))
+        tasks = record.look().tasks_of(service.name)
+        left = sorted(old[task.id] for task in tasks if task.id in old and task.state in ALIVE)
         return Pending(f"its old task still runs on {', '.join(left)}") if left else True
 
     wait_until(
-        f"service {service} has restarted with named volumes",
+        f"service {service.name} has restarted with named volumes",
         probe,
-        deadline=ctx.run.deadline(len(old) * (ctx.fleet.deadlines.drain + longest_grace([entry]))),
+        deadline=ctx.run.deadline(len(old) * (ctx.fleet.deadlines.drain + longest_grace([service]))),
         next_step=restart_docker(min(old.values())),
     )

@@ -7,9 +7,8 @@ from metalswarm.compose.services.volumes import is_pin
 from metalswarm.context import Context
 from metalswarm.errors import PlanRefused
 from metalswarm.machine.fencing import refuse_running
+from metalswarm.model.volume import Binding
 from metalswarm.swarm.image_supply.prefetch import image_before_move
-from metalswarm.swarm.tasks.listing import service_of
-from metalswarm.swarm.tasks.placement import fits
 from metalswarm.volumes.backups.restorable import find_backups
 from metalswarm.volumes.decisions.doubts import Doubt, give_up, is_abandoned
 from metalswarm.volumes.decisions.locate import fall_back_choices, older_copies
@@ -18,10 +17,10 @@ from metalswarm.volumes.decisions.plan import choose_hosts
 from metalswarm.volumes.inspecting.review import Review, refuse
 from metalswarm.volumes.move import await_running, find_obstacle, move
 from metalswarm.volumes.records.hosts import is_busy, list_hosts, loses_member, read_declared
-from metalswarm.volumes.records.observe import Seen
+from metalswarm.volumes.records.observe import SwarmVolumes
 from metalswarm.volumes.records.record import Record
 from metalswarm.volumes.restoring.takeover import prepare_restore, restore_lost
-from metalswarm.volumes.spec import Binding, Group, Host
+from metalswarm.volumes.spec import Group, Host
 from metalswarm.volumes.stock.census import take_census
 from metalswarm.volumes.stock.census_spec import UNREACHABLE, Census, Copy
 from metalswarm.volumes.stock.copies import Volume
@@ -34,7 +33,7 @@ _NOWHERE = (
 )
 
 
-def _by_host(seen: Seen, group: Group) -> dict[str, list[str]]:
+def _by_host(seen: SwarmVolumes, group: Group) -> dict[str, list[str]]:
     found: dict[str, list[str]] = {}
     for name in group.volumes:
         if name in seen.bindings:
@@ -140,9 +139,9 @@ def misplaced(record: Record, now: Review, *, changing: str = "") -> set[str]:
     """
     seen, found = now.seen, set[str]()
     for group in now.groups:
-        homes, services = _by_host(seen, group), [service_of(seen.entries[one]) for one in seen.bound_to(group.volumes)]
+        homes, services = _by_host(seen, group), [seen.by_name[one] for one in seen.bound_to(group.volumes)]
         node = seen.node_of(next(iter(homes))) if len(homes) == 1 else None
-        if node and now.census.is_running(node.host) and any(one.replicas and not fits(one, node) for one in services):
+        if node and now.census.is_running(node.host) and any(one.replicas and not one.fits(node) for one in services):
             targets = choose_hosts(group, seen.bindings, list_hosts(record.ctx, record.cluster, seen))
             if targets and targets[0].name != node.host and (targets[0].takes or targets[0].name != changing):
                 found.update(homes[node.host])
@@ -182,7 +181,7 @@ def place_groups(record: Record, now: Review, groups: Sequence[Group], *, leavin
     return None
 
 
-def _relocate(record: Record, now: Review, seen: Seen, group: Group, targets: Sequence[Host]) -> Pending | None:
+def _relocate(record: Record, now: Review, seen: SwarmVolumes, group: Group, targets: Sequence[Host]) -> Pending | None:
     homes = _by_host(seen, group)
     if reason := _reason_to_wait(record.ctx, now.census, homes, targets):
         return Pending(f"{group.describe()}: {reason}")
@@ -230,7 +229,7 @@ class _Relocation:
     """A group that needs another host. Each of its volumes is moved, restored from a backup, or given up."""
 
     record: Record
-    seen: Seen
+    seen: SwarmVolumes
     census: Census
     group: Group
     sources: Sequence[_Source]
@@ -305,12 +304,12 @@ class _Relocation:
         _give_up_rest(self.record, self.census, self.group, target)
 
 
-def _supply_images(ctx: Context, seen: Seen, census: Census, group: Group, target: Host) -> None:
+def _supply_images(ctx: Context, seen: SwarmVolumes, census: Census, group: Group, target: Host) -> None:
     assert target.node is not None
     for host, volumes in _by_host(seen, group).items():
         if host != target.name and census.is_running(host) and (node := seen.node_of(host)):
             for name in seen.bound_to(volumes):
-                image_before_move(ctx, seen.entries[name], node, target.node, runs=host in seen.running_on(name))
+                image_before_move(ctx, seen.by_name[name], node, target.node, runs=host in seen.running_on(name))
 
 
 def _restore_obstacle(ctx: Context, census: Census, volumes: Sequence[str], target: str) -> str:
@@ -356,7 +355,7 @@ def _may_be_cut_off(record: Record, census: Census, host: str) -> bool:
     return not loses_member(record.ctx, record.cluster, host) and census.silent.get(host) == UNREACHABLE
 
 
-def place_new(record: Record, seen: Seen, groups: Sequence[Group]) -> None:
+def place_new(record: Record, seen: SwarmVolumes, groups: Sequence[Group]) -> None:
     """Choose hosts for the volumes that do not exist yet. Without one that fits, their services stay pending."""
     ctx = record.ctx
     hosts, bindings = {host.name: host for host in list_hosts(ctx, record.cluster, seen)}, dict(seen.bindings)

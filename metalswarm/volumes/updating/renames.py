@@ -3,13 +3,14 @@
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
-from metalswarm.compose.services.image_volumes import FROM_IMAGE, StackService
-from metalswarm.compose.services.volumes import PINNED, Consumer, Mount, absolute, pin_of
-from metalswarm.deployment.images import image_of
+from metalswarm.compose.services.image_volumes import StackService
+from metalswarm.compose.services.volumes import Consumer, absolute, pin_of
 from metalswarm.docker.image import full_name
+from metalswarm.model.labels import FROM_IMAGE, PINNED
+from metalswarm.model.volume import Mount
 from metalswarm.volumes.decisions.doubts import Choice, Doubt, entries, is_abandoned
 from metalswarm.volumes.decisions.mounts import directory_of, holds_data
-from metalswarm.volumes.records.observe import Seen
+from metalswarm.volumes.records.observe import SwarmVolumes
 from metalswarm.volumes.spec import Host
 from metalswarm.volumes.stock.census_spec import DATA, Census
 
@@ -23,7 +24,7 @@ class Renames:
     :ivar abandon: the setting `limits.abandon`.
     """
 
-    seen: Seen
+    seen: SwarmVolumes
     census: Census
     hosts: Collection[Host]
     wanted: Mapping[str, StackService]
@@ -33,7 +34,7 @@ class Renames:
     def doubts(self) -> Iterator[Doubt]:
         used = {mount.source for service in self.wanted.values() for mount in service.mounts.values()}
         for old in (consumer for consumer in self.seen.consumers if consumer.name not in self.seen.by_hand):
-            for mount in self.seen.mounts_of(old.name):
+            for mount in self.seen.by_name[old.name].mounts:
                 if mount.source in old.written and mount.source not in used and self._is_at_stake(mount.source):
                     yield from self._about_volume(old.name, mount)
                 elif mount.source in old.written:
@@ -53,13 +54,13 @@ class Renames:
         """Return the service itself, or the new services with its name in another stack or with its image."""
         if old in self.wanted:
             return [self.wanted[old]]
-        key, image = old.removeprefix(f"{self.seen.stack_of(old)}_"), _repository(image_of(self.seen.entries[old]))
-        new = (service for name, service in self.wanted.items() if name not in self.seen.entries)
+        key, image = old.removeprefix(f"{self.seen.by_name[old].stack}_"), _repository(self.seen.by_name[old].image)
+        new = (service for name, service in self.wanted.items() if name not in self.seen.by_name)
         return [service for service in new if service.key == key or _repository(service.settings["image"]) == image]
 
     def _about_volume(self, old: str, mount: Mount) -> Iterator[Doubt]:
         volume = mount.source
-        if cluster := self.moved.get(self.seen.stack_of(old)):
+        if cluster := self.moved.get(self.seen.by_name[old].stack):
             cure = "undo the edit that moves it, and copy the data yourself"
             why = f"does not move to cluster {cluster}, so service {old} would start there without its data"
             yield self._doubt(volume, why, cure)
@@ -79,7 +80,7 @@ class Renames:
         # The image of a new service is asked only later, when the old service may be gone.
         if FROM_IMAGE in dropped.labels and service.leaves_open(dropped.target):
             return True
-        had = {mount.source for mount in self.seen.mounts_of(old)}
+        had = {mount.source for mount in self.seen.by_name[old].mounts}
         new = (mount for mount in service.mounts.values() if holds_data(mount) and mount.source not in had)
         return any(not self._exists(mount.source) for mount in new)
 
@@ -122,7 +123,7 @@ class Renames:
 
     def _about_pin(self, old: Consumer) -> Iterator[Doubt]:
         """Yield a doubt if a new pin may get another host than the directories that a service already has."""
-        pin, directories = pin_of(old.name), _directories(self.seen.mounts_of(old.name))
+        pin, directories = pin_of(old.name), _directories(self.seen.by_name[old.name].mounts)
         is_bound = pin in old.written and pin in self.seen.bindings
         if not directories or (is_bound and not self._is_at_stake(pin)):
             return

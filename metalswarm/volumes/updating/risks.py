@@ -4,15 +4,15 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 
-from metalswarm.compose.services.volumes import DISPOSABLE, Consumer
+from metalswarm.compose.services.volumes import Consumer
+from metalswarm.model.labels import DISPOSABLE
+from metalswarm.model.volume import Binding
 from metalswarm.settings.spec import Fleet
-from metalswarm.swarm.redundancy.observe import minimum_of
-from metalswarm.swarm.tasks.listing import service_of
 from metalswarm.volumes.decisions.doubts import Doubt, give_up, is_abandoned
 from metalswarm.volumes.decisions.plan import find_groups, released
 from metalswarm.volumes.decisions.snapshots import restored_from
-from metalswarm.volumes.records.observe import Seen
-from metalswarm.volumes.spec import Binding, Host
+from metalswarm.volumes.records.observe import SwarmVolumes
+from metalswarm.volumes.spec import Host
 from metalswarm.volumes.stock.census_spec import DATA, Census, Copy, Kind
 
 
@@ -29,7 +29,7 @@ class Erasure:
 
     host: str
     census: Census
-    swarms: Collection[Seen] = ()
+    swarms: Collection[SwarmVolumes] = ()
     wanted: Collection[Consumer] | None = ()
     leaving: bool = False
     recalled: Collection[str] = ()
@@ -54,8 +54,8 @@ class Erasure:
     @cached_property
     def per_host(self) -> set[str]:
         """Volumes with other data on each host. Those of a service with a minimum have their own guard."""
-        live = ((seen.entries[one.name], one) for seen in self.swarms for one in seen.consumers)
-        replicated = {name for entry, one in live if minimum_of(entry) for name in one.written}
+        live = ((seen.by_name[one.name], one) for seen in self.swarms for one in seen.consumers)
+        replicated = {name for service, one in live if service.minimum for name in one.written}
         return self._released.intersection(name for one in self._consumers for name in one.written) - replicated
 
     def destroys(self, copy: Copy) -> bool:
@@ -171,7 +171,7 @@ def left_behind(
     ]
 
 
-def redefined(custom: Collection[str], seen: Seen, census: Census) -> list[Doubt]:
+def redefined(custom: Collection[str], seen: SwarmVolumes, census: Census) -> list[Doubt]:
     """Return a doubt for each volume that would have its old data on its host, and other data on the rest.
 
     :param custom: volumes with another driver or with mount options in the Compose files.
@@ -188,13 +188,13 @@ def redefined(custom: Collection[str], seen: Seen, census: Census) -> list[Doubt
     return doubts
 
 
-def without_host(services: Collection[Consumer], seen: Seen, hosts: Collection[Host]) -> set[str]:
+def without_host(services: Collection[Consumer], seen: SwarmVolumes, hosts: Collection[Host]) -> set[str]:
     """Return the replicated services that no host can start after this update. Bound ones have their own guard."""
     active = [host for host in hosts if host.keeps and (host.comes or (host.node and host.node.open))]
     return {
         service.name
         for service in services
-        if service_of(seen.entries[service.name]).replicas
+        if seen.by_name[service.name].replicas
         if service.obstacle or seen.bindings.keys().isdisjoint(service.volumes)
         if not any(host.fits([service]) for host in active)
     }

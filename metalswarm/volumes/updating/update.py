@@ -12,12 +12,12 @@ from metalswarm.deployment.image_volumes import names_in_swarm
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import ClusterError, PlanRefused
 from metalswarm.locks import timeout
+from metalswarm.model.task import cause_of
 from metalswarm.settings.spec import Availability, Moment
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.membership.needed import needed_services
 from metalswarm.swarm.record import open_record
 from metalswarm.swarm.redundancy.observe import read_minimums
-from metalswarm.swarm.tasks.placement import cause_of
 from metalswarm.volumes.decisions.plan import released
 from metalswarm.volumes.inspecting.gaps import gaps_of_images
 from metalswarm.volumes.inspecting.review import Review, explain, groups_of, refuse, review
@@ -26,7 +26,7 @@ from metalswarm.volumes.inspecting.unasked import accounted_for
 from metalswarm.volumes.move import await_running
 from metalswarm.volumes.records.hosts import RunNotes, is_busy, list_hosts, loses_member, read_declared
 from metalswarm.volumes.records.known import Known, write_known
-from metalswarm.volumes.records.observe import Seen, read_bindings
+from metalswarm.volumes.records.observe import SwarmVolumes, read_bindings
 from metalswarm.volumes.records.record import Record
 from metalswarm.volumes.records.witnesses import recall, share, witnesses_of
 from metalswarm.volumes.spec import Group
@@ -105,7 +105,7 @@ class ClusterVolumes:
             if namings := find_namings(self._record, seen):
                 give_names(self._record, seen, namings)
                 seen = self._record.look()
-        return names_in_swarm(seen.entries.values())
+        return names_in_swarm(seen.services)
 
     @contextmanager
     def deploying(self, deployed: Collection[str] = ()) -> Iterator[Mapping[str, Collection[str]]]:
@@ -193,7 +193,7 @@ class ClusterVolumes:
             self._notes.vacated.update(node.id for node in seen.nodes if node.host == host)
             if host in self._notes.erased:
                 self._notes.cleared.add(host)
-                if read_minimums(self._ctx, self._cluster, seen.entries.values()):
+                if read_minimums(self._ctx, self._cluster, seen.services):
                     self._notes.replicated[host] = self._cluster
             self._notes.erased.discard(host)
             if left := [what for what, hosts in self._remember().unbound.items() if host in hosts]:
@@ -287,9 +287,9 @@ class ClusterVolumes:
         """Return the constraints in the Compose files, by service."""
         return {one.name: one.constraints for one in self._wanted()}
 
-    def _knows_stacks(self, seen: Seen, last: Collection[str]) -> bool:
+    def _knows_stacks(self, seen: SwarmVolumes, last: Collection[str]) -> bool:
         known = {*last, *stack_names(self._ctx.fleet.clusters[self._cluster])}
-        return all(seen.stack_of(name) in known for name in seen.entries if name not in seen.by_hand)
+        return all(service.stack in known for service in seen.services if service.name not in seen.by_hand)
 
     def _moved_stacks(self, last: Mapping[str, Collection[str]]) -> dict[str, str]:
         """Return the name of the new cluster of each Docker stack that leaves this cluster for another one."""
@@ -304,7 +304,7 @@ class ClusterVolumes:
         if not removed:
             return set()
         seen = self._record.look()
-        services = (service for service in seen.by_hand if seen.stack_of(service) in removed)
+        services = (service for service in seen.by_hand if seen.by_name[service].stack in removed)
         return {host for service in services for host in seen.used_on([service])}
 
     def _unpin(self, host: str) -> None:
@@ -365,14 +365,14 @@ class ClusterVolumes:
                 self._use(found[1].swarm, found[0].host)
             return found is not None
 
-    def _wanted(self, seen: Seen | None = None) -> list[Consumer]:
+    def _wanted(self, seen: SwarmVolumes | None = None) -> list[Consumer]:
         services = read_declared(self._ctx, self._cluster, seen).services
         if self._cluster not in self._notes.refused:
             return services
         live = {service.name: service.constraints for service in self._record.look().consumers}
         return [replace(service, constraints=live.get(service.name, service.constraints)) for service in services]
 
-    def _groups(self, seen: Seen) -> list[Group]:
+    def _groups(self, seen: SwarmVolumes) -> list[Group]:
         return groups_of(self._ctx, self._cluster, seen, seen.managed(self._wanted(seen)))
 
     def _bind(self, wanted: Collection[Consumer] | None = None, *, hosts: Collection[str] = ()) -> Review:
@@ -453,7 +453,7 @@ class ClusterVolumes:
             host=host or self._cluster,
         )
 
-    def _unmark(self, seen: Seen, volumes: Collection[str]) -> None:
+    def _unmark(self, seen: SwarmVolumes, volumes: Collection[str]) -> None:
         """Remove the markers of volumes that have become disposable, so that no guard protects them later."""
         hosts = {name: seen.bindings[name].host for name in volumes}
         census = take_census(self._ctx, hosts.values())
@@ -461,7 +461,7 @@ class ClusterVolumes:
             if census.is_running(host) and census.usable(name, host):
                 Volume(self._ctx, host, name).mark(DATA, None)
 
-    def _reopen(self, seen: Seen, wanted: Collection[Consumer]) -> None:
+    def _reopen(self, seen: SwarmVolumes, wanted: Collection[Consumer]) -> None:
         """Let services that are not bound start on hosts with a stale copy, without its data."""
         names = {name for one in wanted for name in (*one.disposable, *(one.volumes if one.obstacle else ()))}
         census = take_census(self._ctx, [node.host for node in seen.nodes] if names else ())
@@ -476,7 +476,7 @@ class ClusterVolumes:
         share(self._ctx, self._cluster, seen, known)
         return known
 
-    def _survey(self, seen: Seen, *, ask_hosts: bool) -> Known:
+    def _survey(self, seen: SwarmVolumes, *, ask_hosts: bool) -> Known:
         last = recall(self._ctx, self._cluster, witnesses_of(seen))
         known = survey(self._ctx, self._cluster, seen, last, ask_hosts=ask_hosts)
         write_known(self._ctx.fleet, self._cluster, self._ctx.folder, known)

@@ -11,6 +11,7 @@ from metalswarm.cluster.dissolving import SwarmContents
 from metalswarm.cluster.verdict import Keep, Wait
 from metalswarm.deployment.deploy import ObservedServices
 from metalswarm.errors import ClusterError
+from metalswarm.model.node import Role
 from metalswarm.swarm.plan import (
     Adopt,
     BirthRecord,
@@ -24,7 +25,6 @@ from metalswarm.swarm.plan import (
     ListedNode,
     LocalState,
     Promote,
-    Role,
     decide_join,
     plan_leave,
 )

@@ -10,9 +10,10 @@ from metalswarm.commands.cluster_backup import recover
 from metalswarm.commands.cluster_backup.plan import Voter
 from metalswarm.context import Context
 from metalswarm.errors import PlanRefused
+from metalswarm.model.labels import NAMESPACE, OWNER_LABEL
+from metalswarm.model.service import Service
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.ssh.pool import SshPool
-from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
 from metalswarm.wait import Run
 from tests.unit.small_fleet import document, small_fleet
 
@@ -62,7 +63,8 @@ def entry(stack: str, owner: str = "metalswarm/dev") -> dict:
 def test_a_restore_replaces_a_new_swarm_that_has_only_its_proxy(tmp_path, monkeypatch, https, contents, is_accepted):
     wanted = document()
     wanted["clusters"]["blue"] |= {"https": {"email": "ops@shop.test"}} if https else {}
-    lists = {kind: contents.get(kind, []).copy for kind in ("services", "secrets", "configs")}
+    lists = {kind: contents.get(kind, []).copy for kind in ("secrets", "configs")}
+    lists["services"] = lambda: [Service("1", one["Spec"]) for one in contents.get("services", [])]
     view = SimpleNamespace(swarm="new", nodes=[SimpleNamespace(is_of="n1".__eq__)])
     manager = nullcontext((SimpleNamespace(host="n1", **lists), view))
     monkeypatch.setattr(recover.ReachableManagers, "open", lambda *_: manager)

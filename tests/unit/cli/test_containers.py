@@ -13,26 +13,28 @@ from metalswarm.commands.containers.listing import Listing
 from metalswarm.commands.containers.one_off_plan import (
     Port,
     Request,
-    abandoned,
     choose_node,
     command_of,
     one_off_spec,
 )
 from metalswarm.errors import ClusterError, InputError
-from metalswarm.swarm.spec import NAMESPACE
-from metalswarm.swarm.tasks.placement import NodeCandidate
+from metalswarm.model.labels import NAMESPACE
+from metalswarm.model.node import Node
+from metalswarm.model.service import Service
+from metalswarm.model.task import Task
+from metalswarm.swarm.tasks.one_offs import abandoned_runs
 
-NODES = [NodeCandidate(name, name, name, "worker", open=True) for name in ("n1", "n2", "n3")]
+NODES = [Node(name, name, "worker") for name in ("n1", "n2", "n3")]
 LDD = "linux-vdso.so.1 (0x1)\nlibc.so.6 => /lib64/libc.so.6 (0x2)\n/lib/ld-linux-aarch64.so.1 (0x3)\n"
 
 
-def service(name: str, **container: Any) -> dict[str, Any]:
+def service(name: str, **container: Any) -> Service:
     spec = {"Name": name, "Labels": {NAMESPACE: name.partition("_")[0]}, "Mode": {"Replicated": {"Replicas": 1}}}
-    return {"ID": name, "Spec": {**spec, "TaskTemplate": {"ContainerSpec": container}}}
+    return Service(name, {**spec, "TaskTemplate": {"ContainerSpec": container}})
 
 
-def task(minute: int, node: str, state: str = "running", wanted: str = "running", slot: int = 1) -> dict[str, Any]:
-    return {
+def task(minute: int, node: str, state: str = "running", wanted: str = "running", slot: int = 1) -> Task:
+    entry = {
         "ID": str(minute),
         "ServiceID": "shop_web",
         "NodeID": node,
@@ -42,6 +44,7 @@ def task(minute: int, node: str, state: str = "running", wanted: str = "running"
         "Spec": {},
         "Status": {"State": state, "ContainerStatus": {"ContainerID": f"c{minute}"}},
     }
+    return Task.of(entry)
 
 
 def test_a_short_name_must_be_unique() -> None:
@@ -71,14 +74,14 @@ def test_a_task_on_a_dead_host_is_not_entered() -> None:
 
 def test_exec_between_scheduled_runs_advises_a_new_container() -> None:
     report = service("shop_report")
-    report["Spec"]["Labels"] |= {"metalswarm.schedule": "@daily"}
+    report.spec["Labels"] |= {"metalswarm.schedule": "@daily"}
     with pytest.raises(ClusterError, match="`metalswarm run shop_report sh`"):
         Listing([report], (), NODES).running(report, None)
 
 
 def test_run_never_starts_away_from_the_data() -> None:
     db = service("shop_db")
-    db["Spec"]["TaskTemplate"]["Placement"] = {"Constraints": ["node.labels.metalswarm.volume.data == here"]}
+    db.spec["TaskTemplate"]["Placement"] = {"Constraints": ["node.labels.metalswarm.volume.data == here"]}
     listing = Listing([db], (), [NODES[0], replace(NODES[1], labels={"metalswarm.volume.data": "here"})])
     assert choose_node(listing, db, ["n1", "n2"]).host == "n2"
     with pytest.raises(ClusterError, match="no available host"):
@@ -89,9 +92,9 @@ def test_run_never_starts_away_from_the_data() -> None:
 def test_run_gets_no_requests_and_writes_only_when_asked(asked: bool) -> None:
     mounts = [{"Type": "volume", "Source": "data"}, {"Type": "bind", "Source": "/srv"}, {"Type": "tmpfs"}]
     db = service("shop_db", Mounts=mounts, Hostname="public", Labels={"traefik.rule": "public"})
-    db["Spec"]["Labels"] |= {"metalswarm.domain": "public"}
-    db["Spec"]["EndpointSpec"] = {"Ports": [{"Name": "public"}]}
-    db["Spec"]["TaskTemplate"]["Networks"] = [{"Target": "back", "Aliases": ["public"]}]
+    db.spec["Labels"] |= {"metalswarm.domain": "public"}
+    db.spec["EndpointSpec"] = {"Ports": [{"Name": "public"}]}
+    db.spec["TaskTemplate"]["Networks"] = [{"Target": "back", "Aliases": ["public"]}]
     spec = one_off_spec(db, Request(write_volumes=asked), "n1", "a", LDD)
     assert "public" not in json.dumps(spec)
     writable = [mount for mount in spec["TaskTemplate"]["ContainerSpec"]["Mounts"] if not mount.get("ReadOnly")]
@@ -100,10 +103,10 @@ def test_run_gets_no_requests_and_writes_only_when_asked(asked: bool) -> None:
 
 def test_only_ended_runs_are_cleaned_up() -> None:
     web = service("shop_web")
-    run = {"ID": "shop_web", "Spec": one_off_spec(web, Request(), "n1", "a", LDD)}
+    run = Service("shop_web", one_off_spec(web, Request(), "n1", "a", LDD))
     running, ended = task(1, "n1", wanted="complete"), task(1, "n1", "complete", "complete")
-    assert [abandoned(Listing([run], tasks, NODES)) for tasks in ([], [running], [ended])] == [[], [], [run]]
-    assert not abandoned(Listing([web], [ended], NODES))
+    assert [abandoned_runs(Listing([run], tasks, NODES)) for tasks in ([], [running], [ended])] == [[], [], [run]]
+    assert not abandoned_runs(Listing([web], [ended], NODES))
 
 
 @pytest.mark.parametrize(

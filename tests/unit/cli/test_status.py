@@ -19,12 +19,12 @@ from metalswarm.commands.status.last_update import DeployedService
 from metalswarm.commands.status.report import FleetStatus
 from metalswarm.commands.status.stacks import ServiceStatus, StackStatus
 from metalswarm.errors import InputError
+from metalswarm.model.replicas import Health
 from metalswarm.project import stack
 from metalswarm.settings.data_folder import DataFolder
 from metalswarm.settings.sections.limits import Limits
 from metalswarm.settings.validate import natural
 from metalswarm.swarm.health.checkup import Checkup
-from metalswarm.swarm.health.state import Health
 from metalswarm.swarm.supervision.advice import SwarmServices, advise
 from tests.unit.docs.markdown import CHECKOUT, Document
 

@@ -21,6 +21,7 @@ from metalswarm.cluster.quorum import (
 )
 from metalswarm.cluster.verdict import Keep, Refuse, Wait
 from metalswarm.machine.plan import BootDisk, BootState, Install, MissingMarker, Probe, decide_boot
+from metalswarm.model.node import Role
 from metalswarm.settings.codec import decode, encode
 from metalswarm.swarm.plan import (
     Adopt,
@@ -31,7 +32,6 @@ from metalswarm.swarm.plan import (
     LeaveState,
     ListedNode,
     LocalState,
-    Role,
     decide_join,
     plan_leave,
 )

@@ -5,10 +5,12 @@ from pathlib import Path
 import pytest
 
 from metalswarm.compose.prepare import Prepared
-from metalswarm.compose.services.volumes import STAYS_WITH, consumers_in
+from metalswarm.compose.services.volumes import consumers_in
+from metalswarm.model.labels import STAYS_WITH
+from metalswarm.model.volume import Binding
 from metalswarm.volumes.decisions.plan import choose_hosts, find_groups
 from metalswarm.volumes.previews.announce import consumers_of
-from metalswarm.volumes.spec import Binding, Group, Host
+from metalswarm.volumes.spec import Group, Host
 from tests.unit.compose.projects import SEED, db, prepare, refusals, services
 
 pytestmark = pytest.mark.usefixtures("compose_bin")

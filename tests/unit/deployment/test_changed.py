@@ -6,6 +6,7 @@ from metalswarm.compose.deployment import Deployment
 from metalswarm.deployment.changed import rebound, with_bindings
 from metalswarm.deployment.drift import digest_service, is_as_recorded
 from metalswarm.deployment.images import is_image
+from metalswarm.model.service import Service
 
 SEED, BINDING = b"s" * 32, "node.labels.metalswarm.volume.data == here"
 BOUND = {"shop_db": ["data"]}
@@ -15,7 +16,7 @@ def service(*constraints, order="stop-first", mode="Replicated", replicas=1):
     container = {"Mounts": [{"Type": "volume", "Source": "data"}]}
     template = {"Placement": {"Constraints": [*constraints]}, "ContainerSpec": container}
     spec = {"Name": "shop_db", "Mode": {mode: {"Replicas": replicas}}, "UpdateConfig": {"Order": order}}
-    return {"ID": "1", "Spec": {**spec, "TaskTemplate": template}}
+    return Service("1", {**spec, "TaskTemplate": template})
 
 
 def test_a_stack_is_deployed_with_its_binding():
@@ -24,8 +25,8 @@ def test_a_stack_is_deployed_with_its_binding():
 
 
 def test_a_running_service_is_bound_and_released_but_a_job_is_left_alone():
-    assert rebound(service(order="start-first"), BOUND) == service(BINDING)["Spec"]
-    assert rebound(service(BINDING), {}) == service()["Spec"]
+    assert rebound(service(order="start-first"), BOUND) == service(BINDING)
+    assert rebound(service(BINDING), {}) == service()
     assert rebound(service(BINDING), BOUND) is None
     assert rebound(service(mode="ReplicatedJob"), BOUND) is None
 

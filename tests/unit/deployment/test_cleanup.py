@@ -6,9 +6,9 @@ from types import SimpleNamespace
 import pytest
 
 from metalswarm.deployment.cleanup import remove_unused
-from metalswarm.swarm.spec import OWNER_LABEL
-from metalswarm.swarm.tasks.one_offs import ONE_OFF_LABEL
+from metalswarm.model.labels import ONE_OFF_LABEL, OWNER_LABEL
 from metalswarm.wait import Run
+from tests.docker_entries import ManagerOf
 
 
 @pytest.mark.parametrize(
@@ -30,5 +30,5 @@ def test_a_run_that_lost_its_workstation_does_not_keep_an_old_secret(label, stat
         remove=lambda _kind, id_: secrets.pop(id_),
     )
     ctx = SimpleNamespace(run=Run(), fleet=SimpleNamespace(owner="shop/dev"))
-    remove_unused(ctx, "blue", lambda: nullcontext(manager), ())
+    remove_unused(ctx, "blue", lambda: nullcontext(ManagerOf(manager)), ())
     assert bool(services) == bool(secrets) == stays

@@ -11,6 +11,7 @@ from metalswarm.deployment.command import _RUN, client_settings, framed, version
 from metalswarm.deployment.drift import describe_drift, digest_services
 from metalswarm.deployment.images import needed_registries, resolve_rule
 from metalswarm.docker.image import full_name
+from metalswarm.model.service import Service
 
 SEED = b"s" * 32
 
@@ -75,9 +76,9 @@ def test_registries_are_asked_only_for_images_that_the_hosts_did_not_get_from_us
     assert needed_registries(stack, ["other.net", "example.net"]) == ["example.net"]
 
 
-def service(name: str, **template: object) -> dict[str, object]:
+def service(name: str, **template: object) -> Service:
     labels = {"com.docker.stack.namespace": name.partition("_")[0]}
-    return {"Spec": {"Name": name, "Labels": labels, "TaskTemplate": template}}
+    return Service(name, {"Name": name, "Labels": labels, "TaskTemplate": template})
 
 
 def test_services_that_were_changed_by_hand_are_drift_and_a_rebalance_is_none() -> None:

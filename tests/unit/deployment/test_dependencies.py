@@ -8,13 +8,10 @@ import pytest
 from metalswarm.compose.previews.handovers import describe_handovers
 from metalswarm.compose.services.stages import Stage
 from metalswarm.deployment.dependencies import awaited_stack, neighbours_of, plan_clearings
-from metalswarm.deployment.images import image_of
 from metalswarm.deployment.plan import Contents
 from metalswarm.deployment.prefetch import heirs_of_ports
 from metalswarm.deployment.release import Release
 from metalswarm.deployment.threads import side_by_side
-from metalswarm.swarm.tasks.listing import service_of
-from metalswarm.swarm.tasks.returning import is_global
 from tests.unit.deployment.test_plan import network, plan, published, service, stack
 
 PROXY = {"ports": [{"published": 80, "target": 80, "mode": "host"}]}
@@ -88,8 +85,8 @@ def test_stacks_run_at_the_same_time_and_report_on_the_resource_of_their_caller(
 
 def test_the_proxy_gets_its_image_before_the_port_is_closed_and_the_preview_names_that_port():
     proxy = {**PROXY, "image": "traefik:3", "deploy": {"mode": "global"}}
-    ((entry, _),) = heirs_of_ports([stack("https", {"proxy": proxy})], [service("site_web", **published(80))])
-    assert (service_of(entry).name, image_of(entry), is_global(entry)) == ("https_proxy", "traefik:3", True)
+    ((heir, _),) = heirs_of_ports([stack("https", {"proxy": proxy})], [service("site_web", **published(80))])
+    assert (heir.name, heir.image, heir.is_global) == ("https_proxy", "traefik:3", True)
     last = {"site": {"services": {"site_web": {"ports": ["80:80/tcp"]}}}}
     now = {"https": {"services": {"https_proxy": {"ports": ["80:80/tcp in host mode"]}}}}
     assert [*describe_handovers(last, now)] == [

@@ -11,8 +11,10 @@ from metalswarm.commands.status.stacks import compare_stacks
 from metalswarm.deployment import ingress
 from metalswarm.deployment.drift import CLOSED_PORT, describe_drift
 from metalswarm.errors import MetalError
+from metalswarm.model.service import Service
 from metalswarm.swarm.network.forwarding import Answer, Forwarding, Listener
 from metalswarm.swarm.supervision.advice import PortProblem, SwarmServices, advise
+from tests.docker_entries import ManagerOf
 from tests.waiting import hurried
 
 OPEN, CLOSED = Forwarding({"80/tcp": frozenset(["10.0.0.4"])}, frozenset(["80/tcp"])), Forwarding({})
@@ -68,14 +70,19 @@ def update(monkeypatch):
             "read_forwarding": read,
             "connect_to_ports": connect_to_ports,
             "reachable_hosts": lambda ctx, hosts: hosts,
-            "read_candidates": lambda api: [SimpleNamespace(id=host, host=host) for host in HOSTS],
             "Restart": lambda *given: ways,
         }.items():
             monkeypatch.setattr(ingress, name, value)
         fleet = SimpleNamespace(clusters={"blue": SimpleNamespace(name="blue", hosts=HOSTS)})
         ctx = SimpleNamespace(fleet=fleet, run=hurried(1000))
         result.failures = ingress.open_ports(
-            ctx, "blue", lambda: nullcontext(api), ["site_web"], [before], named, result.warnings.append
+            ctx,
+            "blue",
+            lambda: nullcontext(ManagerOf(api)),
+            ["site_web"],
+            [Service.of(before)],
+            named,
+            result.warnings.append,
         )
         return result
 
@@ -161,7 +168,7 @@ def test_a_host_that_no_restart_can_help_is_named(update, tables, warning):
 def test_status_fails_for_a_closed_port_and_shows_a_warning(is_warning):
     entry = {**service(80), "CreatedAt": "2026-01-01T00:00:00Z"}
     entry["Spec"] |= {"Labels": {"com.docker.stack.namespace": "site"}, "Mode": {"Replicated": {"Replicas": 0}}}
-    seen = SwarmServices([entry], closed_ports={"site_web": PortProblem("closed", "cure", is_warning)})
+    seen = SwarmServices([Service.of(entry)], closed_ports={"site_web": PortProblem("closed", "cure", is_warning)})
     (stack,) = compare_stacks("blue", ["site"], seen, {})
     problems = [(problem.what, problem.next_step) for problem in stack.problems()]
     assert problems == ([] if is_warning else [("service site_web in blue: closed", "cure")])

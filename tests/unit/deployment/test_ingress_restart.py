@@ -8,6 +8,7 @@ import pytest
 from metalswarm.deployment import ingress_restart
 from metalswarm.errors import Cancelled
 from metalswarm.wait import Run
+from tests.docker_entries import ManagerOf
 
 
 @pytest.mark.parametrize("names", [["web"], ["web", "api"]])
@@ -27,7 +28,7 @@ def test_a_cancelled_restart_restores_the_replicas(names, monkeypatch):
         return SimpleNamespace(run=run, fleet=SimpleNamespace(deadlines=SimpleNamespace(swarm=5)), with_run=context)
 
     def any_manager(ctx, cluster):
-        return lambda: ctx.run.pause(0) or nullcontext(api)
+        return lambda: ctx.run.pause(0) or nullcontext(ManagerOf(api))
 
     monkeypatch.setattr(ingress_restart, "any_manager", any_manager)
     ctx = context(run)

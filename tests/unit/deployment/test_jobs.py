@@ -4,12 +4,12 @@ from dataclasses import replace
 
 import pytest
 
-from metalswarm.cluster.job import JOB_LABEL, completions_of, mode_of
 from metalswarm.deployment.jobs import with_jobs_as_services
+from metalswarm.model.labels import JOB_LABEL
+from metalswarm.model.service import Service
+from metalswarm.model.service_state import Phase, examine_service
+from metalswarm.model.task import Task
 from metalswarm.swarm.tasks.jobs import as_deployed, retire_if_retried, successor_of
-from metalswarm.swarm.tasks.listing import service_of, task_of
-from metalswarm.swarm.tasks.placement import Task
-from metalswarm.swarm.tasks.service_state import Phase, examine_service
 
 
 def deployed(deploy: dict) -> dict:
@@ -22,9 +22,9 @@ def template(run: str, forced: int = 0) -> dict:
     return {"ContainerSpec": container, "ForceUpdate": forced, "RestartPolicy": {"Condition": "none"}}
 
 
-def listed(mode: dict, run: str, forced: int = 0) -> dict:
+def listed(mode: dict, run: str, forced: int = 0) -> Service:
     spec = {"Name": "shop_migrate", "Labels": {}, "Mode": mode, "TaskTemplate": template(run, forced)}
-    return {"ID": "job", "Spec": spec, "Version": {"Index": 57}, "CreatedAt": "2026-01-01T00:00:00Z"}
+    return Service.of({"ID": "job", "Spec": spec, "Version": {"Index": 57}, "CreatedAt": "2026-01-01T00:00:00Z"})
 
 
 @pytest.mark.parametrize(
@@ -54,16 +54,16 @@ def test_other_services_stay_as_they_are() -> None:
 @pytest.mark.parametrize(
     ("mode", "run", "meant", "completions"),
     [
-        ({"Replicated": {"Replicas": 2}}, "", "Replicated", 0),
-        ({"Replicated": {"Replicas": 2}}, "true", "ReplicatedJob", 2),
-        ({"Global": {}}, "true", "GlobalJob", 0),
-        ({"ReplicatedJob": {"MaxConcurrent": 1, "TotalCompletions": 3}}, "", "ReplicatedJob", 3),
+        ({"Replicated": {"Replicas": 2}}, "", "replicated", 0),
+        ({"Replicated": {"Replicas": 2}}, "true", "replicated-job", 2),
+        ({"Global": {}}, "true", "global-job", 0),
+        ({"ReplicatedJob": {"MaxConcurrent": 1, "TotalCompletions": 3}}, "", "replicated-job", 3),
     ],
 )
 def test_a_listed_service_has_the_mode_of_its_file(mode: dict, run: str, meant: str, completions: int) -> None:
-    entry = listed(mode, run)
-    assert (mode_of(entry["Spec"]), completions_of(entry["Spec"])) == (meant, completions)
-    assert (service_of(entry).replicas is None) is meant.endswith("Job")
+    service = listed(mode, run)
+    assert (service.mode, service.completions) == (meant, completions)
+    assert (service.replicas is None) is service.is_job is meant.endswith("-job")
 
 
 @pytest.mark.parametrize(
@@ -76,7 +76,7 @@ def test_a_listed_service_has_the_mode_of_its_file(mode: dict, run: str, meant: 
     ids=["this run", "before a forced update", "before it was scaled to 0"],
 )
 def test_only_a_task_of_the_latest_run_completes_a_job(ran: dict, wanted: str, phase: Phase) -> None:
-    task = task_of({"ID": "t", "Slot": 1, "Spec": ran, "Status": {"State": "complete"}, "CreatedAt": "2026-02"})
+    task = Task.of({"ID": "t", "Slot": 1, "Spec": ran, "Status": {"State": "complete"}, "CreatedAt": "2026-02"})
     job = listed({"Replicated": {"Replicas": 1}}, "true", 1)
     assert examine_service(job, [replace(task, wanted=wanted)], ()).phase is phase
 
@@ -91,9 +91,9 @@ def test_a_job_without_restarts_fails_with_its_host(state: str) -> None:
     assert (found.phase, found.cause) == (Phase.FAILS, "its host went down or was drained")
 
 
-def has_no_tasks(spec: dict) -> bool:
-    is_nowhere = service_of({"ID": "job", "Spec": spec}).constraints == ("node.id == none",)
-    return spec["Mode"] == ({"Global": {}} if is_nowhere else {"Replicated": {"Replicas": 0}})
+def has_no_tasks(job: Service) -> bool:
+    is_nowhere = job.constraints == ("node.id == none",)
+    return job.spec["Mode"] == ({"Global": {}} if is_nowhere else {"Replicated": {"Replicas": 0}})
 
 
 @pytest.mark.parametrize(
@@ -107,31 +107,28 @@ def has_no_tasks(spec: dict) -> bool:
 )
 def test_the_successor_of_a_job_keeps_its_image_and_has_not_run(mode: dict, run: str) -> None:
     job = listed(mode, run)
-    spec = successor_of(job["Spec"])
-    assert mode_of(spec) == mode_of(job["Spec"])
-    assert spec["TaskTemplate"]["ContainerSpec"]["Image"] == "shop@sha256:1"
-    assert has_no_tasks(spec)
-    assert examine_service({**job, "Spec": spec}, [], ()).phase is Phase.FAILS
-    assert successor_of(spec) == spec
+    successor = successor_of(job)
+    assert (successor.mode, successor.image) == (job.mode, "shop@sha256:1")
+    assert has_no_tasks(successor)
+    assert examine_service(successor, [], ()).phase is Phase.FAILS
+    assert successor_of(successor) == successor
 
 
 class Manager(list):
-    def service_update(self, service: str, version: int, spec: dict) -> None:
-        self.append(spec)
+    service_update = list.append
 
 
 @pytest.mark.parametrize(("mode", "slot"), [({"Replicated": {"Replicas": 1}}, 1), ({"Global": {}}, 0)])
 def test_a_completed_job_is_retired_only_after_a_restart(mode: dict, slot: int) -> None:
-    job, updates = listed(mode, "true"), Manager()
-    job["Spec"]["TaskTemplate"]["Placement"] = {"Constraints": []}
+    job, updates = listed(mode, "true").with_constraints([]), Manager()
     retire_if_retried(updates, job, [attempt("complete", slot), attempt("complete", 2 * slot, "n2")])
     assert not updates
 
     tasks = [attempt("failed", slot), attempt("complete", slot)]
     retire_if_retried(updates, job, tasks)
-    (spec,) = updates
-    assert has_no_tasks(spec)
-    assert as_deployed(spec) == job["Spec"]
-    assert examine_service({**job, "Spec": spec}, tasks, ()).phase is Phase.RUNS
-    retire_if_retried(updates, {**job, "Spec": spec}, tasks)
+    (retired,) = updates
+    assert has_no_tasks(retired)
+    assert as_deployed(retired) == job
+    assert examine_service(retired, tasks, ()).phase is Phase.RUNS
+    retire_if_retried(updates, retired, tasks)
     assert len(updates) == 1

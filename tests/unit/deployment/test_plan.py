@@ -4,6 +4,8 @@ from typing import Any
 
 from metalswarm.compose.deployment import Deployment
 from metalswarm.deployment.plan import Contents, Refusal, StackPlan, find_leftovers, newest_managers, plan_stacks
+from metalswarm.model.node import Node
+from metalswarm.model.service import Service
 
 OWNER = "metalswarm/prod"
 STACK, LABEL = "com.docker.stack.namespace", "metalswarm.stack"
@@ -13,11 +15,11 @@ def stack(name: str, services: dict[str, Any], **more: Any) -> Deployment:
     return Deployment(name, {"services": services, **more}, {})
 
 
-def service(name: str, *, labels: dict[str, str] | None = None, **spec: Any) -> dict[str, Any]:
+def service(name: str, *, labels: dict[str, str] | None = None, **spec: Any) -> Service:
     if labels is None:
         labels = {STACK: name.partition("_")[0], LABEL: OWNER}
     spec = {"Mode": {"Replicated": {}}, "TaskTemplate": {}, **spec}
-    return {"ID": f"id-{name}", "Spec": {"Name": name, "Labels": labels, **spec}}
+    return Service(f"id-{name}", {"Name": name, "Labels": labels, **spec})
 
 
 def network(name: str, **more: Any) -> dict[str, Any]:
@@ -214,4 +216,4 @@ def test_the_manager_with_the_newest_engine_is_asked_first() -> None:
         node("n3", "26.1.5"),
         node("n4", "29.0.0", "unreachable"),
     ]
-    assert [host for host, _ in newest_managers([*nodes, {"Spec": {}}])] == ["n2", "n3", "n1"]
+    assert [host for host, _ in newest_managers([*map(Node.of, [*nodes, {"Spec": {}}])])] == ["n2", "n3", "n1"]

@@ -6,7 +6,8 @@ from metalswarm.compose.deployment import deployment_of
 from metalswarm.deployment.plan import Contents, plan_stacks
 from metalswarm.deployment.record import Scope
 from metalswarm.deployment.release import plan_releases
-from metalswarm.swarm.spec import NAMESPACE
+from metalswarm.model.labels import NAMESPACE
+from metalswarm.model.service import Service
 from tests.unit.compose.projects import SEED, prepare
 from tests.unit.compose.test_prepare import with_docker
 
@@ -15,7 +16,7 @@ pytestmark = with_docker
 
 def service(name, labels=(), **container):
     spec = {"Name": f"shop_{name}", "Labels": {NAMESPACE: "shop", **dict(labels)}, "Mode": {"Replicated": {}}}
-    return {"ID": name, "Spec": {**spec, "TaskTemplate": {"ContainerSpec": container}}}
+    return Service(name, {**spec, "TaskTemplate": {"ContainerSpec": container}})
 
 
 @pytest.mark.parametrize(("needs", "late"), [("web", {"web": {(80, "tcp")}}), ("", {})])
@@ -27,7 +28,7 @@ services:
   proxy: {{image: proxy, ports: ["80:80"], depends_on: [{needs}]}}
 """
     web, prepared = service("web"), prepare(tmp_path, text)
-    web["Spec"]["EndpointSpec"] = {"Ports": [{"PublishedPort": 80}]}
+    web = web.with_spec(EndpointSpec={"Ports": [{"PublishedPort": 80}]})
     wanted = [deployment_of(prepared.sources[0], prepared.normal["shop"], SEED)]
     plan = plan_stacks(wanted, Contents([web]), "metalswarm/dev", manager="n1")
     (release,) = plan_releases(prepared, plan, Scope(frozenset(["shop"])), [web], lambda stack: False)

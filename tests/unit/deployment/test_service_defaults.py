@@ -10,6 +10,8 @@ from metalswarm.compose.deployment import deployment_of
 from metalswarm.compose.prepare import Prepared
 from metalswarm.compose.previews.changes import ALL_DEFAULTS, StacksUpdate
 from metalswarm.deployment.documents import Documents
+from metalswarm.model.node import Node
+from metalswarm.model.service import Service
 from tests.unit.compose.projects import SEED, prepare, services
 from tests.unit.compose.test_uploads import CLUSTER, application
 
@@ -41,7 +43,7 @@ def prepared(tmp_path_factory: pytest.TempPathFactory) -> Prepared:
 
 def deployed(prepared: Prepared, running=(), engines=("28.2.2",), restarts=()) -> dict[str, tuple[Any, ...]]:
     """Return grace period, start interval, monitor and delay of each service."""
-    nodes = [{"Description": {"Engine": {"EngineVersion": version}}} for version in engines]
+    nodes = [Node.of({"Description": {"Engine": {"EngineVersion": version}}}) for version in engines]
     stack = deployment_of(prepared.sources[-1], prepared.written["shop"], SEED)
     stack = Documents(prepared.sources, [stack], running, nodes, restarts, SEED).complete("shop", {})
     return {name: durations(own) for name, own in stack.document["services"].items()}
@@ -52,8 +54,8 @@ def durations(service: dict[str, Any]) -> tuple[Any, ...]:
     return service.get("stop_grace_period"), check.get("start_interval"), update.get("monitor"), update.get("delay")
 
 
-def site(**check: int) -> dict[str, Any]:
-    return {"Spec": {"Name": "shop_site", "TaskTemplate": {"ContainerSpec": {"Healthcheck": check}}}}
+def site(**check: int) -> Service:
+    return Service("1", {"Name": "shop_site", "TaskTemplate": {"ContainerSpec": {"Healthcheck": check}}})
 
 
 def test_a_new_service_gets_the_defaults_that_suit_it(prepared: Prepared) -> None:
@@ -121,7 +123,7 @@ volumes: {{data: }}
 """
     prepared = prepare(tmp_path, text)
     stack = deployment_of(prepared.sources[-1], prepared.written["shop"], SEED)
-    nodes = [{"Description": {"Engine": {"EngineVersion": "29.8.1"}}}]
+    nodes = [Node.of({"Description": {"Engine": {"EngineVersion": "29.8.1"}}})]
     documents = Documents(prepared.sources, [stack], (), nodes, (), SEED)
     bare, mounting = (
         documents.complete("shop", {"shop_bare": {"/data": "shop_bare-data"}}).document["services"].values()

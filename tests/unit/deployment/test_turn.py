@@ -19,8 +19,8 @@ STACKS = ("blog", "shop", "wiki")
 @pytest.fixture
 def ctx(monkeypatch):
     monkeypatch.setattr(module, "timeout", lambda *given: 10)
-    monkeypatch.setattr(module, "any_manager", lambda *given: nullcontext)
-    monkeypatch.setattr(module, "read_candidates", lambda api: [SimpleNamespace(host="n1", open=True)])
+    api = SimpleNamespace(nodes=lambda: [SimpleNamespace(host="n1", open=True)])
+    monkeypatch.setattr(module, "any_manager", lambda *given: partial(nullcontext, api))
     fleet = SimpleNamespace(members=lambda cluster: [SimpleNamespace(name="n1")])
     return SimpleNamespace(run=Run(), fleet=fleet, slots=RolloutSlots())
 

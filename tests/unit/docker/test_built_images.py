@@ -8,7 +8,7 @@ from metalswarm.compose.builds.context import BuildContext
 from metalswarm.compose.builds.ignore import IgnoreRules
 from metalswarm.deployment.builds.plan import hosts_by_architecture, surplus_images
 from metalswarm.docker.layers import Layer, StoredLayers
-from metalswarm.swarm.tasks.placement import NodeCandidate
+from metalswarm.model.node import Node
 
 FILES = {"a.md", "b.py", "doc/c.md", "doc/old/d.md", "src/doc/e.py"}
 
@@ -54,7 +54,7 @@ def test_a_link_stays_a_link(tmp_path: Path) -> None:
 )
 def test_each_architecture_of_a_service_gets_a_build(constraints: list[str], hosts: dict[str, list[str]]) -> None:
     facts = [("n1", "manager", "x86_64"), ("n2", "worker", "x86_64"), ("n3", "worker", "aarch64")]
-    nodes = [NodeCandidate(name, name, name, role, open=True, arch=arch) for name, role, arch in facts]
+    nodes = [Node(name, name, role, arch=arch) for name, role, arch in facts]
     assert hosts_by_architecture([constraints], nodes) == hosts
 
 

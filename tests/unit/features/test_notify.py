@@ -4,12 +4,13 @@ import json
 import subprocess
 import time
 from dataclasses import asdict
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
 
 from metalswarm.cluster.rollout_state.disrupt import DRAINED_NOTE
-from metalswarm.compose.services.volumes import VOLUME_LABEL, with_volumes
+from metalswarm.commands.status.stacks import compare_stacks
 from metalswarm.consul.spec import CERTIFICATE
 from metalswarm.docker.config import TLS_DIRECTORY
 from metalswarm.features.notify import certificates, tick
@@ -17,10 +18,13 @@ from metalswarm.features.notify.certificates import FILES
 from metalswarm.features.notify.plan import PROGRAM
 from metalswarm.features.notify.tick import MEMORY, SETTINGS, Settings, Tick
 from metalswarm.features.notify.webhook import post
+from metalswarm.model.constraints import with_volumes
+from metalswarm.model.labels import NAMESPACE, VOLUME_LABEL
+from metalswarm.model.volume import Binding
 from metalswarm.pki.renewal import ALERT_DAYS
 from metalswarm.settings.codec import encode
+from metalswarm.swarm.supervision.advice import SwarmServices
 from metalswarm.volumes.backups.backup_paths import STATE
-from metalswarm.volumes.spec import Binding
 from tests.unit.features.timer_world import world as world
 from tests.webhook import Webhook
 
@@ -215,6 +219,48 @@ def test_a_service_that_keeps_crashing_gives_one_message(world, webhook, watch):
     assert "resolved" in line
 
 
+@pytest.mark.parametrize("seconds", [20, 240, 3600])
+def test_the_crashes_that_fail_status_are_posted_however_slow_they_are(world, webhook, watch, seconds):
+    world.deploy("web", replicas=1)
+    world.services["web"]["Spec"]["Labels"][NAMESPACE] = "shop"
+
+    def status_fails():
+        swarm = world.engine.snapshot()
+        seen, now = SwarmServices(swarm.services, swarm.tasks, swarm.nodes), datetime.fromtimestamp(world.now, UTC)
+        (stack,) = compare_stacks("blue", ["shop"], seen, {}, now)
+        return any("keeps restarting" in problem.what for problem in stack.problems())
+
+    for crashes in range(1, 7):
+        world.now += seconds - 20
+        world.end_task("failed", "task: non-zero exit (1) after --password correct-horse")
+        world.add_task("web")
+        watch(20)
+        assert status_fails() == (crashes >= 3)
+        assert crashes >= 3 or not webhook.lines
+    (line,) = webhook.lines
+    assert line.startswith("blue: service web keeps restarting: task: non-zero exit (1) (since ")
+    world.now += 2 * seconds
+    assert not status_fails()
+    (line,) = watch()
+    assert "resolved" in line
+
+
+def test_tasks_that_are_rejected_again_and_again_are_no_slow_start(world, watch):
+    world.deploy("web", replicas=1)
+    for _ in range(3):
+        world.end_task("rejected", "No such image: shop:2")
+        world.now += 5
+        world.add_task("web", "preparing")
+    (line,) = watch()
+    assert line.startswith("blue: service web is down: No such image (since ")
+
+
+def test_a_node_that_was_joined_by_hand_is_named_with_its_domain(world, watch):
+    set_node(world, "down")
+    world.nodes["n2"]["Description"] = {"Hostname": "db.example.net"}
+    assert watch() == ["blue: node db.example.net is down (since 2026-01-01 00:00 UTC)"]
+
+
 @pytest.mark.parametrize(("policy", "messages"), [({"Condition": "on-failure"}, 0), ({"Delay": 10**12}, 0), ({}, 1)])
 def test_a_service_that_is_meant_to_end_is_not_down(world, watch, policy, messages):
     world.deploy("once", replicas=1, RestartPolicy=policy)
@@ -224,7 +270,8 @@ def test_a_service_that_is_meant_to_end_is_not_down(world, watch, policy, messag
 
 @pytest.mark.parametrize("is_ours", [True, False], ids=["ours", "in Swarm's job mode"])
 def test_a_failed_migration_is_over_when_a_later_one_completes(world, watch, is_ours):
-    world.deploy("migrate")
+    world.deploy("migrate", replicas=1)
+    world.tasks.clear()
     service = world.services["migrate"]
     for index, state, words in ((1, "failed", "blue: job migrate has failed"), (2, "complete", "resolved")):
         if is_ours:
@@ -233,9 +280,8 @@ def test_a_failed_migration_is_over_when_a_later_one_completes(world, watch, is_
                 "ForceUpdate": index,
             }
         else:
-            service["Spec"]["Mode"], service["JobStatus"] = {"ReplicatedJob": {}}, {"JobIteration": {"Index": index}}
+            service["Spec"]["Mode"], service["JobStatus"] = {"ReplicatedJob": {}}, {"LastExecution": world.stamp}
         world.add_task("migrate", state)
-        world.tasks[-1] |= service.get("JobStatus", {})
         (line,) = watch()
         assert words in line
         assert ("`metalswarm logs migrate` shows its output" in line) == (state == "failed")

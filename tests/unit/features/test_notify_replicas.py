@@ -1,6 +1,6 @@
 """Messages about services with a minimum of healthy replicas."""
 
-from metalswarm.compose.services.min_replicas import MIN_REPLICAS
+from metalswarm.model.labels import MIN_REPLICAS
 from tests.unit.features import test_notify
 from tests.unit.features.timer_world import world as world
 

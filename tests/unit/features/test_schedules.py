@@ -8,15 +8,16 @@ from types import SimpleNamespace
 import httpx
 import pytest
 
-from metalswarm.cluster.scheduled_job import TIMEOUT_LABEL
 from metalswarm.deployment.drift import digest_service
 from metalswarm.features.schedules.plan import PROGRAM
 from metalswarm.features.schedules.tick import tick
 from metalswarm.features.timers.engine import Engine
+from metalswarm.model.labels import TIMEOUT_LABEL
+from metalswarm.model.service_state import Phase, examine_service
+from metalswarm.model.task import Task
 from metalswarm.swarm.supervision import scheduled
 from metalswarm.swarm.supervision.scheduled import _pause
-from metalswarm.swarm.tasks.listing import service_of, task_of
-from metalswarm.swarm.tasks.service_state import Phase, examine_service
+from tests.docker_entries import ManagerOf
 from tests.unit.features.timer_world import MIDNIGHT
 from tests.unit.features.timer_world import world as world
 
@@ -61,9 +62,9 @@ def test_a_job_runs_once_for_its_due_time_and_keeps_its_output(world, running):
 def test_a_rollback_repeats_no_run(world, running, state):
     world.end_task(state)
     at(world, 11)
-    version = world.job.version
+    version = world.job.service.version
     at(world, 12)
-    assert world.job.version == version
+    assert world.job.service.version == version
     world.roll_back("report")
     assert (world.runs, world.job.replicas) == (1, 0)
 
@@ -73,7 +74,7 @@ def test_a_release_can_be_rolled_back_before_the_next_run(world):
         world.deploy("report", "@daily", ContainerSpec={"Image": image})
     at(world, 1)
     world.roll_back("report")
-    assert (world.runs, world.job.service["Spec"]["TaskTemplate"]["ContainerSpec"]) == (0, {"Image": "shop:1"})
+    assert (world.runs, world.job.service.container) == (0, {"Image": "shop:1"})
 
 
 def test_a_leader_whose_clock_is_behind_repeats_no_run(world, running):
@@ -229,8 +230,8 @@ def test_an_update_sees_no_drift_no_replica_and_no_crash_in_a_run(world):
     world.end_task("failed", "task: non-zero exit (1)")
     service = world.job.service
     assert digest_service(service, b"seed") == deployed
-    assert service_of(service).replicas == 0
-    assert examine_service(service, [*map(task_of, world.tasks)], ()).phase is Phase.RUNS
+    assert service.replicas == 0
+    assert examine_service(service, [*map(Task.of, world.tasks)], ()).phase is Phase.RUNS
 
 
 def test_the_pause_of_an_update_excludes_a_start_and_ends_by_itself(world):
@@ -253,7 +254,7 @@ def deploying(world, monkeypatch):
         paths = {"configs": "/configs", "services": "/services", "all_tasks": "/tasks", "nodes": "/nodes"}
         lists = {name: partial(world.engine.get, path) for name, path in paths.items()}
         manager = SimpleNamespace(**lists, request=api.request, info=lambda: {"SystemTime": world.stamp})
-        monkeypatch.setattr(scheduled, "any_manager", lambda *_: lambda: nullcontext(manager))
+        monkeypatch.setattr(scheduled, "any_manager", lambda *_: lambda: nullcontext(ManagerOf(manager)))
         yield partial(scheduled.holding_runs, None, "blue", [world.job.service])
 
 

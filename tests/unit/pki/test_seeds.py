@@ -75,6 +75,7 @@ def test_a_wrong_seed_is_refused_before_any_change(fleet, second, said):
 def test_a_restored_swarm_gets_new_join_tokens_unless_its_backup_has_all_rotations(fleet, rotated):
     labels = dict.fromkeys(rotated, str(SECOND)) | {"own": "kept"}
     api = Mock(**{"swarm.return_value": {"Version": {"Index": 7}, "Spec": {"Name": "default", "Labels": labels}}})
+    api.swarm_labels.return_value = labels
     is_revoked = revoke_restored_tokens(api, fleet.clusters["blue"].identity, Run().deadline(5))
     assert is_revoked == api.swarm_update.called == (len(rotated) < 2)
     if is_revoked:

@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
+from metalswarm.model.node import Role
 from metalswarm.portainer.api import Agent
 from metalswarm.portainer.health import ConsoleHealth, compare_agents, serving_nodes
-from metalswarm.swarm.plan import Role
 from tests.unit.small_fleet import small_fleet
 from tests.unit.swarm.test_patience import node
 

@@ -1,13 +1,15 @@
 """Host that has the data of Portainer's server."""
 
+from metalswarm.model.node import Node
+from metalswarm.model.task import Task
 from metalswarm.portainer.update import data_host
-from metalswarm.swarm.tasks.placement import NodeCandidate, Task
+from tests.docker_entries import plain_service
 
-NODES = [NodeCandidate(id=f"id{n}", host=f"n{n}", name=f"n{n}", role="worker", open=True) for n in (1, 2)]
+NODES = [Node(f"id{n}", f"n{n}") for n in (1, 2)]
 
 
 def service(*constraints):
-    return {"Spec": {"TaskTemplate": {"Placement": {"Constraints": list(constraints)}}}}
+    return plain_service("s", "portainer", 1, *constraints)
 
 
 def task(node, created):

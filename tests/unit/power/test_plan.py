@@ -3,7 +3,10 @@
 import pytest
 
 from metalswarm.commands.power.plan import Group, System, describe_outages, owner_objection, quorum_objection
-from metalswarm.swarm.tasks.placement import NodeCandidate, Service, Task
+from metalswarm.model.node import Node
+from metalswarm.model.snapshot import Snapshot
+from metalswarm.model.task import Task
+from tests.docker_entries import plain_service
 
 RUNS, HUNG, NO_JUMP = System(), System(unread="silent", silent=True), System(unread="its jump host is down")
 
@@ -61,12 +64,14 @@ def test_a_server_that_may_have_another_owner_is_refused(system: System, in_stat
 
 @pytest.mark.parametrize(("manager", "until"), [("b", "Swarm starts it on another host"), ("a", "a is back")])
 def test_the_services_of_a_host_are_named_with_their_outage(manager: str, until: str) -> None:
-    nodes = [NodeCandidate(name, name, name, "manager" if name == manager else "worker", True) for name in "ab"]
+    nodes = [Node(name, name, "manager" if name == manager else "worker") for name in "ab"]
     places = {"api": "a", "db": "a", "other": "b", "web": "abb"}
-    services = [Service(name, name, len(on), ("node.hostname == a",) * (name == "db")) for name, on in places.items()]
+    services = [
+        plain_service(name, name, len(on), *("node.hostname == a",) * (name == "db")) for name, on in places.items()
+    ]
     tasks = [Task("", name, 1, node, "running", "running", "") for name, on in places.items() for node in on]
     tasks.append(Task("", "api", 1, "b", "shutdown", "shutdown", ""))
-    assert list(describe_outages("a", services, tasks, nodes)) == [
+    assert list(describe_outages("a", Snapshot(services, tasks, nodes))) == [
         f"api GOES DOWN until {until}",
         "db GOES DOWN until a is back",
         "web loses 1 of 3 running tasks",

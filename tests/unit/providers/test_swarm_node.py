@@ -9,12 +9,13 @@ import pytest
 from pulumi.output import Unknown
 
 from metalswarm.components.internal.inputs import host_inputs
+from metalswarm.model.node import Role
 from metalswarm.providers.swarm_node import SwarmNodeProvider
 from metalswarm.rollout.change import Change
 from metalswarm.runtime.provider.process import process
 from metalswarm.ssh.pool import SshPool
 from metalswarm.swarm.membership import join
-from metalswarm.swarm.plan import BirthRecord, LeaveThenJoin, LocalState, Role, decide_join
+from metalswarm.swarm.plan import BirthRecord, LeaveThenJoin, LocalState, decide_join
 from metalswarm.swarm.spec import SILENT, NodeResult, NodeSpec, NodeStatus, wanted_labels
 from metalswarm.swarm.state import Local, View
 from tests.unit.providers.wire import arriving
@@ -134,7 +135,7 @@ def test_a_node_joins_again_only_if_the_preview_names_it(
 
     decided = []
     local = Local("n2", LocalState.ACTIVE, "id-n2", "swarm1", Role.WORKER)
-    nodes = (node("n1"), node("n2", role=Role.WORKER, voter=False))
+    nodes = (node("n1"), node("n2", wanted_role=Role.WORKER, voter=False))
 
     @contextmanager
     def look(member: Any) -> Iterator[Any]:

@@ -9,11 +9,11 @@ import pytest
 from metalswarm.cluster.rollout_state.plan import Neighbours, slot_of
 from metalswarm.cluster.rollout_state.slots import WaveStopped
 from metalswarm.context import Context
+from metalswarm.model.node import Node, Role
 from metalswarm.rollout.reinstall import await_host
 from metalswarm.rollout.slots import await_slot, away_hosts
 from metalswarm.settings.secrets.credentials import Credentials
-from metalswarm.swarm.plan import Role
-from metalswarm.swarm.state import Node, View
+from metalswarm.swarm.state import View
 from metalswarm.wait import Pending, Run
 from tests.unit.small_fleet import document, small_fleet
 
@@ -29,26 +29,11 @@ def ctx(tmp_path: Path) -> Iterator[Context]:
 
 
 def node(name: str, **changes: object) -> Node:
-    kept: dict[str, object] = {
-        "id": f"id-{name}",
-        "name": name,
-        "role": Role.WORKER,
-        "voter": False,
-        "reachable": False,
-        "leader": False,
-        "raft": "",
-        "address": "10.0.0.9",
-        "state": "ready",
-        "availability": "active",
-        "labels": {},
-        "version": 1,
-        "spec": {},
-    }
-    return Node(**{**kept, **changes})  # type: ignore[arg-type]
+    return Node(f"id-{name}", name, address="10.0.0.9", **changes)  # type: ignore[arg-type]
 
 
 N5_AWAY = Neighbours(frozenset({"n5"}))
-MANAGER = node("n1", role=Role.MANAGER, voter=True, reachable=True)
+MANAGER = node("n1", wanted_role=Role.MANAGER, voter=True, reachable=True)
 
 
 @pytest.mark.parametrize(

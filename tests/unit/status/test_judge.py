@@ -10,9 +10,8 @@ from metalswarm.docker.spec import EngineStatus
 from metalswarm.errors import BmcError, BmcFault, SettingsError
 from metalswarm.host.service import UnitState, parse_show
 from metalswarm.host.spec import ReadyResult, ReadyStatus
+from metalswarm.model.node import Node, Role
 from metalswarm.settings.spec import EngineRule, PowerState
-from metalswarm.swarm.plan import Role
-from metalswarm.swarm.state import Node
 from tests.unit.small_fleet import small_fleet
 
 MEMBER = CatalogMember(
@@ -142,7 +141,12 @@ def test_an_agent_that_runs_or_was_never_installed_is_shown_as_the_cluster_sees_
     [
         ("n1", NODE, "", Check("leader", True, "node id1")),
         ("n1", replace(NODE, leader=False), "", Check("manager", True, "node id1")),
-        ("n2", replace(NODE, leader=False, role=Role.WORKER, reachable=False), "", Check("worker", True, "node id1")),
+        (
+            "n2",
+            replace(NODE, leader=False, wanted_role=Role.WORKER, voter=False, reachable=False),
+            "",
+            Check("worker", True, "node id1"),
+        ),
         (
             "n2",
             replace(NODE, leader=False),
@@ -184,6 +188,6 @@ def test_swarm(hosts, host, node, why, word) -> None:
 
 def test_a_node_that_kept_its_old_address_is_named_with_the_way_out(hosts) -> None:
     moved = "advertises 10.0.0.9, wanted 10.0.0.2"
-    found = swarm_check(hosts["n2"], replace(NODE, leader=False, role=Role.WORKER), "", moved)
+    found = swarm_check(hosts["n2"], replace(NODE, leader=False, wanted_role=Role.WORKER, voter=False), "", moved)
     assert (found.state, found.good, found.detail) == ("worker, other address", False, f"its node {moved}")
     assert "joins again" in found.next_step

@@ -20,21 +20,19 @@ from metalswarm.docker.spec import EngineStatus
 from metalswarm.errors import BmcError, BmcFault, Cancelled, ClusterError, HostError, HostFault, SettingsError
 from metalswarm.host.plan import Shortfall
 from metalswarm.host.spec import ReadyStatus
+from metalswarm.model.labels import HOST_LABEL, NAMESPACE
+from metalswarm.model.node import Node, Role
 from metalswarm.settings.access import Access
-from metalswarm.settings.spec import HOST_LABEL, Fleet
+from metalswarm.settings.spec import Fleet
 from metalswarm.stackengine.driver import RingNode
-from metalswarm.swarm.plan import Role
-from metalswarm.swarm.spec import NAMESPACE
-from metalswarm.swarm.state import Node, SwarmState, View
+from metalswarm.swarm.state import SwarmState, View
 from metalswarm.wait import Run
+from tests.docker_entries import ManagerOf
 from tests.unit.small_fleet import document, small_fleet
 
 
 def node(name: str, id_: str, state: str = "ready") -> Node:
-    return Node(
-        id_, name, Role.WORKER, voter=False, reachable=False, leader=False, raft="", address="", state=state,
-        availability="active", labels={}, version=1, spec={},
-    )  # fmt: skip
+    return Node(id_, name, state=state)
 
 
 def member(name: str) -> CatalogMember:
@@ -169,7 +167,7 @@ def test_who_is_not_in_the_settings_is_named_in_order(tmp_path) -> None:
 
 def test_each_stranger_has_the_command_that_removes_it(tmp_path) -> None:
     fleet = small_fleet(tmp_path)
-    manager = replace(node("n9", "e", "down"), role=Role.MANAGER)
+    manager = replace(node("n9", "e", "down"), wanted_role=Role.MANAGER)
     nodes = (replace(node("n1", "a"), leader=True), node("n2", "b"), node("n2", "c", "down"), node("n9", "d"), manager)
     answers = _ClusterAnswers(Answer({"n8": member("n8")}), Answer(nodes), settings=SwarmState("s", ("10.9.0.0/16",)))
     keeps = ". Its tasks move to other nodes. To keep the node, add its host to a pool instead"
@@ -272,7 +270,7 @@ def test_a_service_counts_hosts_that_are_off(tmp_path, monkeypatch) -> None:
     )
     answers = {"n1": HostAnswers(Answer("on"), ReadyStatus(None, "ready")), "n2": HostAnswers(Answer("off"))}
     monkeypatch.setattr(observe, "ask_host", lambda ctx, host: answers[host.name])
-    monkeypatch.setattr(observe, "open_manager", lambda ctx, cluster: nullcontext((api, View("s", ()))))
+    monkeypatch.setattr(observe, "open_manager", lambda ctx, cluster: nullcontext((ManagerOf(api), View("s", ()))))
     monkeypatch.setattr(observe, "leader_api", refuse)
     monkeypatch.setattr(observe, "read_nodes", refuse)
     wanted = document()

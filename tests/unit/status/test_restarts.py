@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 
 from metalswarm.commands.status.stacks import ServiceStatus, compare_stacks
+from metalswarm.model.entries import sortable
+from metalswarm.model.service_state import Phase, examine_service
+from metalswarm.model.task import Task
 from metalswarm.swarm.supervision.advice import SwarmServices
-from metalswarm.swarm.tasks.listing import sortable
-from metalswarm.swarm.tasks.placement import Task
-from metalswarm.swarm.tasks.service_state import Phase, examine_service
 from tests.unit.status.test_stacks import NODES, service
 
 START = datetime(2026, 12, 23, 18, tzinfo=UTC)
@@ -32,9 +32,13 @@ def history(states: str, every: int = 46, slot: int = 1, cause: str = EXIT) -> l
     return [replace(task, changed=task.created) for task in tasks]
 
 
-def status(tasks: list[Task], now: int, *, db: Sequence[Task] = (), **changes: Any) -> ServiceStatus:
-    entry = service("shop_web", replicas=len({task.slot for task in tasks})) | changes
-    swarm = SwarmServices([entry, service("shop_db")], {entry["ID"]: tasks, "id-shop_db": db}, NODES, manager="n1")
+def status(
+    tasks: list[Task], now: int, *, db: Sequence[Task] = (), db_restarts: str = "any", **changes: Any
+) -> ServiceStatus:
+    web = replace(service("shop_web", replicas=len({task.slot for task in tasks})), **changes)
+    sibling = service("shop_db").with_template(RestartPolicy={"Condition": db_restarts})
+    tasks = [*tasks, *(replace(task, service=sibling.id) for task in db)]
+    swarm = SwarmServices([web, sibling], tasks, NODES, manager="n1")
     (stack,) = compare_stacks("blue", ["shop"], swarm, {}, START + timedelta(seconds=now))
     _, web = stack.services
     assert (stack.tasks.good is False) == bool(web.error)
@@ -64,6 +68,10 @@ def test_crashes_while_the_database_was_drained_are_no_fault_but_two_loops_are()
     assert status(history(CRASHING), 190, db=history(CRASHING)).error
 
 
+def test_the_run_of_a_job_in_the_same_stack_cures_no_crashes() -> None:
+    assert status(history(CRASHING), 190, db=history("shutdown running", every=180), db_restarts="none").error
+
+
 def test_reboots_are_no_fault_but_the_same_exit_code_on_a_host_that_stayed_up_is() -> None:
     tasks = history(CRASHING, cause="task: non-zero exit (255)")
     assert not status(tasks, 190, db=tasks).error
@@ -76,7 +84,7 @@ def test_one_crash_of_each_replica_is_no_fault() -> None:
 
 
 def test_a_release_ends_the_fault() -> None:
-    assert not status(history(CRASHING), 190, UpdateStatus={"State": "completed", "StartedAt": at(183)}).error
+    assert not status(history(CRASHING), 190, update_state="completed", update_started=at(183)).error
 
 
 @pytest.mark.parametrize(
@@ -95,8 +103,7 @@ def test_a_release_ends_the_fault() -> None:
 def test_a_nightly_service_is_judged_by_its_last_run(
     states: str, delay: int, paused_since: int | None, phase: Phase
 ) -> None:
-    entry = service("shop_web")
-    entry["Spec"]["TaskTemplate"]["RestartPolicy"] = {"Condition": "any", "Delay": delay * 10**9}
+    nightly = service("shop_web").with_template(RestartPolicy={"Condition": "any", "Delay": delay * 10**9})
     if paused_since:
-        entry["UpdateStatus"] = {"State": "paused", "StartedAt": at(paused_since)}
-    assert examine_service(entry, history(states), NODES).phase is phase
+        nightly = replace(nightly, update_state="paused", update_started=at(paused_since))
+    assert examine_service(nightly, history(states), NODES).phase is phase

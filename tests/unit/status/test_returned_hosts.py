@@ -6,10 +6,10 @@ import pytest
 
 from metalswarm.commands.status.overlay import cut_off
 from metalswarm.commands.status.stacks import compare_stacks
+from metalswarm.model.replicas import Health
+from metalswarm.model.task import Task
 from metalswarm.swarm.health.checkup import Checkup
-from metalswarm.swarm.health.state import Health
 from metalswarm.swarm.supervision.advice import SwarmServices
-from metalswarm.swarm.tasks.placement import Task
 from tests.unit.status.test_stacks import NODES, service
 
 POWER_CUT = "task: non-zero exit (255) (a line from before the power cut)"
@@ -24,7 +24,7 @@ def task(time, state, message="", wanted="shutdown", id_=""):
 
 
 def problem(tasks, *checkups, entry=None):
-    seen = SwarmServices([entry or service("shop_db")], {"id-shop_db": tasks}, NODES, manager="n1")
+    seen = SwarmServices([entry or service("shop_db")], tasks, NODES, manager="n1")
     (stack,) = compare_stacks("blue", ["shop"], replace(seen, checkups={one.task: one for one in checkups}), {})
     (found,) = stack.problems()
     return found
@@ -65,8 +65,7 @@ def test_a_stuck_task_is_not_explained_by_the_error_of_its_predecessor(error):
 
 @pytest.mark.parametrize("mode", [{"Global": {}}, {"Replicated": {"Replicas": 1}}])
 def test_a_port_that_the_old_task_still_has_needs_no_edit(mode):
-    entry = service("shop_db")
-    entry["Spec"]["Mode"] = mode
+    entry = service("shop_db").with_spec(Mode=mode)
     tasks = [task("18:00:00", "running"), task("19:00:00", "pending", PORT, "running")]
     assert problem(tasks, entry=entry).next_step.startswith(WAIT)
 

@@ -2,33 +2,32 @@
 
 import json
 from dataclasses import replace
-from typing import Any
 
 import pytest
 
 from metalswarm.commands.status.last_update import DeployedService
 from metalswarm.commands.status.stacks import StackStatus, compare_stacks
 from metalswarm.deployment.drift import digest_services
+from metalswarm.model.node import Node
+from metalswarm.model.service import Service
+from metalswarm.model.task import Task
 from metalswarm.settings.spec import HostSpec
 from metalswarm.swarm.supervision.advice import SwarmServices, settings_of
-from metalswarm.swarm.tasks.listing import task_of
-from metalswarm.swarm.tasks.placement import NodeCandidate
 from tests.unit.small_fleet import document, small_fleet
 
 SEED = b"seed"
-NODES = [NodeCandidate(name, name, name, "worker", open=True) for name in ("n4", "n5")]
+NODES = [Node(name, name, "worker") for name in ("n4", "n5")]
 
 
-def service(name: str, *, replicas: int = 1, image: str = "shop:1", **labels: str) -> dict[str, Any]:
-    """Return a service as the API lists it."""
+def service(name: str, *, replicas: int = 1, image: str = "shop:1", **labels: str) -> Service:
     labels = labels or {"com.docker.stack.namespace": name.partition("_")[0]}
     container = {"ContainerSpec": {"Image": image}, "ForceUpdate": 0}
     spec = {"Name": name, "Labels": labels, "TaskTemplate": container, "Mode": {"Replicated": {"Replicas": replicas}}}
-    return {"ID": f"id-{name}", "Spec": spec, "CreatedAt": "2026-12-23T18:00:00Z"}
+    return Service.of({"ID": f"id-{name}", "Spec": spec, "CreatedAt": "2026-12-23T18:00:00Z"})
 
 
-def task(service: str, state: str = "running", error: str = "", *, second: int = 0) -> dict[str, Any]:
-    return {
+def task(service: str, state: str = "running", error: str = "", *, second: int = 0) -> Task:
+    entry = {
         "ID": f"{service}{second}",
         "ServiceID": f"id-{service}",
         "Slot": 1,
@@ -37,19 +36,17 @@ def task(service: str, state: str = "running", error: str = "", *, second: int =
         "CreatedAt": f"2026-12-23T18:00:{second:02}Z",
         "Status": {"State": state, "Err": error},
     }
+    return Task.of(entry)
 
 
 def compared(
-    services: list[dict[str, Any]], tasks: list[dict[str, Any]], deployed: list[dict[str, Any]] | None = None
+    services: list[Service], tasks: list[Task], deployed: list[Service] | None = None
 ) -> dict[str, StackStatus]:
     """Compare a cluster whose settings have the stacks `shop` and `wiki`."""
     wanted = ("wiki", "shop")
-    by_service: dict[str, list[Any]] = {}
-    for one in map(task_of, tasks):
-        by_service.setdefault(one.service, []).append(one)
-    seen = SwarmServices(services, by_service, NODES, digest_services(services, wanted, SEED), manager="n1")
+    seen = SwarmServices(services, tasks, NODES, digests=digest_services(services, wanted, SEED), manager="n1")
     before = services if deployed is None else deployed
-    replicas = {one["Spec"]["Name"]: one["Spec"]["Mode"].get("Replicated", {}).get("Replicas") for one in before}
+    replicas = {one.name: one.replicas for one in before}
     digests = digest_services(before, wanted, SEED)
     known = {name: DeployedService(digest, replicas[name]) for name, digest in digests.items()}
     return {stack.name: stack for stack in compare_stacks("blue", wanted, seen, known)}
@@ -107,7 +104,7 @@ def test_services_that_somebody_changed_or_removed_are_drift() -> None:
 
 def test_the_tasks_of_a_service_that_was_removed_by_hand_are_missing() -> None:
     web, worker, agent = service("shop_web"), service("shop_worker", replicas=2), service("shop_agent")
-    agent["Spec"]["Mode"] = {"Global": {}}
+    agent = agent.with_spec(Mode={"Global": {}})
     shop = compared([web], [task("shop_web")], [web, worker])["shop"]
     assert (shop.tasks.state, shop.tasks.good) == ("1 of 3", False)
     shop = compared([web], [task("shop_web")], [web, agent])["shop"]
@@ -121,14 +118,12 @@ def test_a_global_service_should_run_on_each_host_of_the_settings_that_fits(tmp_
     wanted["pools"]["web"] = {"purpose": "swarm", "cluster": "blue", "hosts": ["n3", "n5"], "labels": {"web": "yes"}}
     del wanted["pools"]["engines"]
     fleet = small_fleet(tmp_path, wanted)
-    web = service("hello_web")
-    web["Spec"] |= {"Mode": {"Global": {}}}
-    web["Spec"]["TaskTemplate"]["Placement"] = {"Constraints": ["node.labels.web == yes"]}
-    n1 = NodeCandidate("n1", "n1", "n1", "manager", open=True, os="linux", arch="x86_64")
-    n3, n5 = (replace(n1, id=name, host=name, name=name, role="worker", labels={"web": "yes"}) for name in ("n3", "n5"))
-    tasks = {"id-hello_web": [task_of({**task("hello_web", second=i), "NodeID": f"n{i}", "Slot": 0}) for i in (3, 5)]}
+    web = service("hello_web").with_spec(Mode={"Global": {}}).with_constraints(["node.labels.web == yes"])
+    n1 = Node("n1", "n1", "manager", os="linux", arch="x86_64")
+    n3, n5 = (replace(n1, id=name, name=name, wanted_role="worker", labels={"web": "yes"}) for name in ("n3", "n5"))
+    tasks = [replace(task("hello_web", second=i), node=f"n{i}", slot=0) for i in (3, 5)]
 
-    def seen(*nodes: NodeCandidate, **hosts: HostSpec) -> tuple[str, bool | None, list[tuple[str, str]]]:
+    def seen(*nodes: Node, **hosts: HostSpec) -> tuple[str, bool | None, list[tuple[str, str]]]:
         known = settings_of(fleet, fleet.clusters["blue"])
         known["hosts"] |= hosts
         (hello,) = compare_stacks("blue", ["hello"], SwarmServices([web], tasks, nodes, **known), {})
@@ -141,7 +136,7 @@ def test_a_global_service_should_run_on_each_host_of_the_settings_that_fits(tmp_
             f"run `pulumi up --refresh`: it starts the service hello_web on {names}",
         )
 
-    off3, off5 = replace(n3, open=False), replace(n5, open=False)
+    off3, off5 = replace(n3, state="down"), replace(n5, state="down")
     assert seen(n1, n3, n5) == ("2 of 2", True, [])
     assert seen(n1, off3, off5) == ("0 of 2", False, [missing(0, "n3", "n5")])
     assert seen(n1, n3, off5) == ("1 of 2", False, [missing(1, "n5")])
@@ -160,14 +155,13 @@ def test_a_removed_service_is_found_if_the_name_of_its_stack_has_an_underscore()
 
 
 def test_a_forced_update_is_no_drift() -> None:
-    forced = service("shop_web")
-    forced["Spec"]["TaskTemplate"]["ForceUpdate"] = 7
+    forced = service("shop_web").with_template(ForceUpdate=7)
     assert told(compared([forced], [task("shop_web")], [service("shop_web")])["shop"]) == []
 
 
 def test_services_of_releases_without_docker_stacks_count_as_workloads() -> None:
     old = service("web", **{"metalswarm.stack": "metalswarm/dev"})
-    (stack,) = compare_stacks("blue", ("workloads",), SwarmServices([old], {"id-web": [task_of(task("web"))]}), {})
+    (stack,) = compare_stacks("blue", ("workloads",), SwarmServices([old], [task("web")]), {})
     assert (stack.name, stack.tasks.state, told(stack)) == ("workloads", "1 of 1", [])
 
 
@@ -188,10 +182,9 @@ def test_what_a_machine_reads() -> None:
     ],
 )
 def test_a_bound_service_names_the_host_that_it_waits_for(is_open: bool, error: str, shown: str) -> None:
-    entry = service("shop_db")
-    entry["Spec"]["TaskTemplate"]["Placement"] = {"Constraints": ["node.labels.metalswarm.volume.shop_data == here"]}
-    nodes = [replace(NODES[0], open=is_open, labels={"metalswarm.volume.shop_data": "here"}), NODES[1]]
-    seen = SwarmServices([entry], {"id-shop_db": [task_of(task("shop_db", "pending", error))]}, nodes)
+    db = service("shop_db").with_constraints(["node.labels.metalswarm.volume.shop_data == here"])
+    home = replace(NODES[0], state="ready" if is_open else "down", labels={"metalswarm.volume.shop_data": "here"})
+    seen = SwarmServices([db], [task("shop_db", "pending", error)], [home, NODES[1]])
     (stack,) = compare_stacks("blue", ["shop"], seen, {})
     (problem,) = stack.problems()
     assert problem.what.startswith(f"service shop_db in blue: 0 of 1 tasks run: {shown}")

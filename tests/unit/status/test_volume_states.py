@@ -6,14 +6,17 @@ import pytest
 
 from metalswarm.cli.status import _print
 from metalswarm.commands.status.report import FleetStatus
-from metalswarm.compose.services.volumes import Consumer, with_volumes
+from metalswarm.compose.services.volumes import Consumer
+from metalswarm.model.constraints import with_volumes
+from metalswarm.model.volume import Binding
 from metalswarm.settings.sections.limits import Limits
 from metalswarm.volumes.decisions.doubts import Doubt
 from metalswarm.volumes.decisions.locate import Evidence, locate
 from metalswarm.volumes.inspecting.review import Review
 from metalswarm.volumes.inspecting.status import compare_volumes
-from metalswarm.volumes.records.observe import Seen
-from metalswarm.volumes.spec import Binding, Group
+from metalswarm.volumes.records.observe import SwarmVolumes
+from metalswarm.volumes.spec import Group
+from tests.docker_entries import plain_service
 from tests.unit.volumes.census_text import census_of
 
 DB = Consumer("db", volumes=("data",), written=("data",))
@@ -38,9 +41,8 @@ BOUND = Binding("n1", copy="b")
     ],
 )
 def test_a_volume_is_shown_with_its_host_and_stale_copies(binding, constrained, copies, row, good, capsys):
-    placement = {"Constraints": with_volumes((), ["data"] if constrained else [])}
-    spec = {"Name": "db", "Mode": {"Replicated": {"Replicas": 1}}, "TaskTemplate": {"Placement": placement}}
-    seen = Seen({"data": binding} if binding else {}, (), {"db": {"ID": "1", "Spec": spec}}, [DB], ())
+    db = plain_service("1", "db", 1, *with_volumes((), ["data"] if constrained else []))
+    seen = SwarmVolumes([db], bindings={"data": binding} if binding else {}, consumers=[DB])
     census = census_of(copies)
     answer = {"data": locate(Evidence("data", binding, ("n1", "n2")), census, Limits())}
     answers = ({}, answer) if isinstance(answer["data"], Doubt) else (answer, {})

@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
+from metalswarm.model.node import Role
 from metalswarm.settings.access import Access
 from metalswarm.settings.sections.swarm import SwarmSpec
 from metalswarm.ssh.process import Completed
 from metalswarm.swarm.addresses import NodeAddresses, advertise_address, find_move, observe_move
-from metalswarm.swarm.plan import Role
 from metalswarm.swarm.spec import NodeSpec
 from metalswarm.swarm.state import SwarmState
 from metalswarm.wait import Run

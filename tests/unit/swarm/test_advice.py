@@ -2,27 +2,26 @@
 
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
 
 import pytest
 
-from metalswarm.compose.syntax.names import BUILT_LABEL, FOR_HOSTS
+from metalswarm.model.labels import BUILT_LABEL, FOR_HOSTS
+from metalswarm.model.node import Node
+from metalswarm.model.service import Service
 from metalswarm.swarm.supervision.advice import SwarmServices, advise, settings_of
-from metalswarm.swarm.tasks.placement import NodeCandidate
 from tests.unit.small_fleet import document, small_fleet
 
 
-def service(name: str, *constraints: str, port: int = 0) -> dict[str, Any]:
-    """Return a service as the API lists it."""
+def service(name: str, *constraints: str, port: int = 0) -> Service:
     template = {"Placement": {"Constraints": list(constraints)}}
     ports = [{"PublishedPort": port, "TargetPort": 80, "PublishMode": "host", "Protocol": "tcp"}] if port else []
     labels = {"com.docker.stack.namespace": name.partition("_")[0]}
     spec = {"Name": name, "Labels": labels, "TaskTemplate": template, "Mode": {"Replicated": {"Replicas": 1}}}
-    return {"ID": name, "Spec": {**spec, "EndpointSpec": {"Ports": ports}}}
+    return Service(name, {**spec, "EndpointSpec": {"Ports": ports}})
 
 
-def node(name: str, *, is_open: bool = True, **labels: str) -> NodeCandidate:
-    return NodeCandidate(name, name, name, "worker", open=is_open, labels=labels)
+def node(name: str, *, is_open: bool = True, **labels: str) -> Node:
+    return Node(name, name, availability="active" if is_open else "drain", labels=labels)
 
 
 NO_PLACE = "no suitable node (scheduling constraints not satisfied on 2 nodes)"
@@ -127,16 +126,14 @@ def test_hosts_that_somebody_has_drained_or_relabelled_come_back_with_a_refresh(
 
 @pytest.mark.parametrize("order", ["start-first", "stop-first"])
 def test_a_release_without_room_for_both_versions_names_the_order(order: str) -> None:
-    entry = service("shop_web")
-    entry["Spec"]["UpdateConfig"] = {"Order": order}
-    swarm = SwarmServices([entry], nodes=[node("n4")], files=SEEN.files, manager="n1")
+    web = service("shop_web").with_spec(UpdateConfig={"Order": order})
+    swarm = SwarmServices([web], nodes=[node("n4")], files=SEEN.files, manager="n1")
     step = advise(swarm, "shop_web", "no suitable node (insufficient resources on 1 node)")
     assert "lower `resources.reservations`" in step
     assert ("`update_config.order: stop-first`" in step) == (order == "start-first")
 
 
 def test_a_built_service_may_have_crashed_because_of_its_code():
-    built = service("shop_web")
-    built["Spec"]["Labels"] = {**built["Spec"]["Labels"], BUILT_LABEL: FOR_HOSTS}
+    built = service("shop_web").with_labels({BUILT_LABEL: FOR_HOSTS})
     advice = advise(SwarmServices([built], files={"shop": "shop.yml"}), "shop_web", "task: non-zero exit (1)")
     assert advice.startswith("correct the code or the configuration of the service `web` in shop.yml")

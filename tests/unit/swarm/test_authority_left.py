@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from metalswarm.model.node import Node
 from metalswarm.swarm.supervision.maintain import authority_left
 from metalswarm.wait import Pending
 
@@ -10,9 +11,9 @@ def swarm(*, rotating: bool, root: str = "old") -> dict[str, Any]:
     return {"RootRotationInProgress": rotating, "TLSInfo": {"TrustRoot": root, "CertIssuerPublicKey": "new"}}
 
 
-def node(name: str, *, root: str, issuer: str, state: str = "ready") -> dict[str, Any]:
+def node(name: str, *, root: str, issuer: str, state: str = "ready") -> Node:
     told = {"Hostname": name, "TLSInfo": {"TrustRoot": root, "CertIssuerPublicKey": issuer}}
-    return {"ID": f"id-{name}", "Description": told, "Status": {"State": state}}
+    return Node.of({"ID": f"id-{name}", "Description": told, "Status": {"State": state}})
 
 
 def test_while_it_goes_on_those_with_a_certificate_of_the_old_root_are_waited_for() -> None:

@@ -7,8 +7,8 @@ import pytest
 
 from metalswarm.cluster.statement import Statement
 from metalswarm.masking import Mask
+from metalswarm.model.replicas import Health
 from metalswarm.swarm.health.checkup import Checkup, Usage
-from metalswarm.swarm.health.state import Health
 
 STARTING = Checkup("task", "shop_db", "n2", Health.STARTING)
 EXEC = "metalswarm exec --host n2 shop_db"

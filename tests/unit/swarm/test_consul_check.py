@@ -6,11 +6,12 @@ from typing import Any
 import pytest
 
 from metalswarm.consul.plan import Voters
+from metalswarm.model.node import Role
 from metalswarm.rollout import health as rollout
 from metalswarm.rollout.health import NodeHealth
 from metalswarm.settings.sections.swarm import SwarmSpec
 from metalswarm.swarm.membership import join
-from metalswarm.swarm.plan import LocalState, Role
+from metalswarm.swarm.plan import LocalState
 from metalswarm.swarm.spec import NodeResult, NodeSpec
 from metalswarm.swarm.state import Local, View
 from metalswarm.wait import Pending, Run

@@ -9,6 +9,7 @@ from metalswarm.errors import ClusterError
 from metalswarm.settings.sections.limits import Deadlines
 from metalswarm.swarm.membership.nodes import await_down, prune
 from metalswarm.wait import Run
+from tests.docker_entries import ManagerOf
 
 
 class Manager:
@@ -55,14 +56,14 @@ def after_an_election(now):
 def refusal(manager, evict):
     deadline = manager.run.deadline(Deadlines(evict=evict).down)
     with pytest.raises(ClusterError) as told:
-        await_down(manager, "old", deadline=deadline, host="n2", next_step="switch it off")
+        await_down(ManagerOf(manager), "old", deadline=deadline, host="n2", next_step="switch it off")
     return told.value
 
 
 @pytest.mark.parametrize("evict", [1, 30, 60])
 def test_the_wait_outlasts_an_election_and_six_heartbeats(evict):
     manager = Manager(after_an_election)
-    prune(manager, "old", deadline=manager.run.deadline(Deadlines(evict=evict).down), host="n2")
+    prune(ManagerOf(manager), "old", deadline=manager.run.deadline(Deadlines(evict=evict).down), host="n2")
     assert manager.removed == [("old", "down")]
 
 
@@ -83,5 +84,5 @@ def test_a_node_is_not_called_alive_after_a_late_election(then):
 
 def test_a_node_that_somebody_removes_meanwhile_ends_the_wait():
     manager = Manager(lambda now: "unknown" if now < 10 else None)
-    prune(manager, "old", deadline=manager.run.deadline(60), host="n2")
+    prune(ManagerOf(manager), "old", deadline=manager.run.deadline(60), host="n2")
     assert (manager.removed, manager.now < 12) == ([], True)

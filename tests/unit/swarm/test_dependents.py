@@ -1,25 +1,21 @@
 """A drain must not wait for an application whose database is down until the drained node returns."""
 
-from types import SimpleNamespace
-
-from metalswarm.swarm.spec import NAMESPACE
+from metalswarm.model.labels import NAMESPACE
+from metalswarm.model.node import Node
+from metalswarm.model.service import Service
 from metalswarm.swarm.tasks.dependents import dependents_of
-from metalswarm.swarm.tasks.listing import read_candidates
 
 
 def service(name, networks, *constraints, replicas=1):
     template = {"Networks": [{"Target": net} for net in networks.split()], "Placement": {"Constraints": constraints}}
     labels, mode = {NAMESPACE: name.partition("_")[0]}, {"Replicated": {"Replicas": replicas}}
-    return {"ID": name, "Spec": {"Name": name, "Labels": labels, "Mode": mode, "TaskTemplate": template}}
+    return Service(name, {"Name": name, "Labels": labels, "Mode": mode, "TaskTemplate": template})
 
 
 def dependents(*services):
-    nodes = [
-        {"ID": id_, "Spec": {"Availability": availability, "Role": "worker"}, "Status": {"State": "ready"}}
-        for id_, availability in (("a", "drain"), ("b", "active"))
-    ]
+    nodes = [Node("a", "a", availability="drain"), Node("b", "b")]
     others = [service("shop_web", "shop proxy"), service("blog_web", "blog proxy"), service("https_proxy", "proxy")]
-    return dependents_of("a", [*services, *others], read_candidates(SimpleNamespace(nodes=lambda: nodes)))
+    return dependents_of("a", [*services, *others], nodes)
 
 
 def test_the_services_on_a_waiting_databases_networks_depend_on_its_node():

@@ -7,24 +7,18 @@ from typing import Any
 
 import pytest
 
+from metalswarm.model.node import Node
+from metalswarm.model.task import Task, cause_of
 from metalswarm.settings.spec import OnStuck
 from metalswarm.swarm.membership.drain import WorkLeft, await_empty, await_whole
-from metalswarm.swarm.tasks.placement import (
-    NodeCandidate,
-    Service,
-    Stuck,
-    Task,
-    cause_of,
-    left_on,
-    not_elsewhere,
-    stuck_policy,
-)
+from metalswarm.swarm.tasks.placement import Stuck, left_on, not_elsewhere, stuck_policy
 from metalswarm.wait import Run
+from tests.docker_entries import plain_service
 from tests.unit.small_fleet import document, small_fleet
 
-WEB = Service("s", "web", 2, ("node.labels.tier==web",))
-HERE = NodeCandidate("a", "n4", "n4", "worker", False, labels={"tier": "web"})
-THERE = NodeCandidate("b", "n5", "n5", "worker", True, labels={"tier": "web"})
+WEB = plain_service("s", "web", 2, "node.labels.tier==web")
+HERE = Node("a", "n4", availability="drain", labels={"tier": "web"})
+THERE = Node("b", "n5", "worker", labels={"tier": "web"})
 ELSEWHERE = replace(THERE, labels={})
 OLD = Task("t1", "s", 1, "a", "shutdown", "shutdown", "2026-01-01T00:00:01.0")
 NO_PLACE = "no suitable node (scheduling constraints not satisfied on 2 nodes)"
@@ -73,7 +67,7 @@ def test_the_words_carry_the_schedulers_reason_and_whether_any_place_is_left() -
     assert not_elsewhere([OLD, PENDING, *second], [WEB], [HERE, THERE], "a") == (waits,)
     full = replace(PENDING, message="no suitable node (host-mode port already in use on 1 node)")
     assert [stuck.homeless for stuck in not_elsewhere([OLD, full], [WEB], [HERE, THERE], "a")] == [True]
-    jobs = replace(WEB, replicas=None)
+    jobs = WEB.with_spec(Mode={"ReplicatedJob": {}})
     assert not_elsewhere([OLD, PENDING], [jobs], [HERE], "a") == ()
 
 
@@ -89,7 +83,7 @@ TRUSTING: Any = SimpleNamespace(supervise=lambda _, tasks: tasks)
 
 
 def test_replicas_that_start_elsewhere_need_time_and_no_restart() -> None:
-    service = {"Spec": {"Name": "web", "Mode": {"Replicated": {"Replicas": 1}}}}
+    service = plain_service("s", "web", 1)
     manager: Any = SimpleNamespace(service=lambda _: service, running_tasks=lambda _: [], service_tasks=lambda _: [])
     with pytest.raises(WorkLeft) as late:
         await_whole(

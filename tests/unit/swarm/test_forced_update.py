@@ -11,6 +11,7 @@ from metalswarm.errors import ClusterError
 from metalswarm.settings.sections.limits import Deadlines
 from metalswarm.swarm.supervision import maintain
 from metalswarm.wait import Run
+from tests.docker_entries import ManagerOf
 
 
 class Swarm:
@@ -55,7 +56,7 @@ def rebalance(monkeypatch: pytest.MonkeyPatch) -> Any:
     monkeypatch.setattr(maintain, "cluster_lock", lambda *_, **__: nullcontext())
 
     def rebalance(swarm: Swarm) -> list[str]:
-        managers = SimpleNamespace(open=lambda _: nullcontext((swarm, None)))
+        managers = SimpleNamespace(open=lambda _: nullcontext((ManagerOf(swarm), None)))
         monkeypatch.setattr(maintain, "ReachableManagers", lambda *_: managers)
         assert maintain.rebalance(ctx, "blue", ["n2"]) == ("web",)
         return lines

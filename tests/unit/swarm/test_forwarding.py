@@ -5,8 +5,10 @@ import subprocess
 
 import pytest
 
+from metalswarm.model.service import Service
+from metalswarm.model.task import Task
 from metalswarm.swarm.network.forwarding import _READ, Answer, Forwarding, parse_forwarding
-from metalswarm.swarm.network.port_gaps import Published, describe_gaps, find_gaps, ingress_ports
+from metalswarm.swarm.network.port_gaps import Published, describe_gaps, find_gaps
 
 SANDBOX = """\
 sandbox 1: lo    inet 127.0.0.1/8 scope host lo\\       valid_lft forever preferred_lft forever
@@ -52,14 +54,14 @@ def task(address, node="node-1"):
     attachments = [{"Network": {"Spec": {}}, "Addresses": ["172.30.0.4/24"]}]
     if address:
         attachments.append({"Network": {"Spec": {"Ingress": True}}, "Addresses": [f"172.30.0.{address}/24"]})
-    status = {"ContainerStatus": {"ContainerID": f"c{address}"}}
-    return {"NodeID": node, "NetworksAttachments": attachments, "Status": status}
+    status = {"State": "running", "ContainerStatus": {"ContainerID": f"c{address}"}}
+    return Task.of({"ID": f"t{address}", "NodeID": node, "NetworksAttachments": attachments, "Status": status})
 
 
 def service(*ports):
     pairs = (port.split("/") for port in ports)
     entries = [{"Protocol": kind, "PublishedPort": int(number), "TargetPort": 8000} for number, kind in pairs]
-    return {"Endpoint": {"Ports": entries}}
+    return Service("s", {}, endpoint={"Ports": entries})
 
 
 def gaps_of(output, ports, addresses, answers=None):
@@ -155,8 +157,8 @@ def test_only_ingress_ports_are_on_every_node():
         {"Protocol": "udp", "PublishedPort": 30000, "TargetPort": 53, "PublishMode": "ingress"},
         {"Protocol": "tcp", "PublishedPort": 443, "TargetPort": 443, "PublishMode": "host"},
     ]
-    assert ingress_ports({"Endpoint": {"Ports": ports}}) == {"30000/udp": "53/udp"}
-    assert ingress_ports({"Endpoint": {}}) == {}
+    assert Service("s", {}, endpoint={"Ports": ports}).ingress_targets == {"30000/udp": "53/udp"}
+    assert Service("s", {}).ingress_targets == {}
 
 
 def test_a_sandbox_that_is_not_found_makes_the_rules_unknown_instead_of_empty():

@@ -6,6 +6,7 @@ import pytest
 
 from metalswarm.cluster.quorum import abandons_data
 from metalswarm.cluster.verdict import Refuse, Wait
+from metalswarm.model.node import Role
 from metalswarm.swarm.plan import (
     BirthRecord,
     Initialise,
@@ -15,7 +16,6 @@ from metalswarm.swarm.plan import (
     LeaveThenJoin,
     ListedNode,
     LocalState,
-    Role,
     decide_join,
     plan_leave,
 )

@@ -6,6 +6,7 @@ from unittest.mock import MagicMock
 import pytest
 
 from metalswarm.context import Context
+from metalswarm.docker.api import DockerApi
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.swarm.network import ingress
 from metalswarm.wait import Run
@@ -18,6 +19,7 @@ def test_the_next_run_restores_subnet_and_options_of_a_network_that_was_removed(
     swarm, api = {"Version": {"Index": 1}, "Spec": {}}, MagicMock()
     api.networks.return_value, api.swarm.return_value, api.services.return_value = networks, swarm, []
     api.swarm_update.side_effect = lambda _, spec: swarm.update(Spec=spec)
+    api.swarm_labels.side_effect = lambda: DockerApi.swarm_labels(api)
     api.remove.side_effect = lambda *_: networks.clear()
     api.network_create.side_effect = [KeyboardInterrupt, None]
     monkeypatch.setattr(ingress, "open_manager", lambda *_: nullcontext((api, None)))

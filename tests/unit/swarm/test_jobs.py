@@ -4,8 +4,9 @@ from typing import Any
 
 import pytest
 
-from metalswarm.swarm.tasks.placement import Task
-from metalswarm.swarm.tasks.service_state import Phase, examine_service
+from metalswarm.model.service import Service
+from metalswarm.model.service_state import Phase, examine_service
+from metalswarm.model.task import Task
 from tests.unit.swarm.test_services import EXIT, NODES, Clock, Swarm, look, watching
 
 ONCE, TWICE = ({"ReplicatedJob": {"MaxConcurrent": 1, "TotalCompletions": count}} for count in (1, 2))
@@ -42,7 +43,7 @@ CASES = {
 @pytest.mark.parametrize("case", CASES)
 def test_a_job_that(case: str) -> None:
     mode, policy, tasks, phase = CASES[case]
-    state = examine_service(job(mode, policy), tasks, NODES)
+    state = examine_service(Service.of(job(mode, policy)), tasks, NODES)
     assert state.phase is phase
     assert phase is not Phase.FAILS or state.cause == EXIT
 

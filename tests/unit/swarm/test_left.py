@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 
 from metalswarm.context import Context
+from metalswarm.model.node import Role
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.sections.swarm import SwarmSpec
 from metalswarm.swarm.membership import leave as left
-from metalswarm.swarm.plan import Role
 from metalswarm.swarm.spec import NodeSpec
 from metalswarm.wait import Run
 from tests.unit.small_fleet import small_fleet

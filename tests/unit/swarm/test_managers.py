@@ -14,6 +14,7 @@ from cryptography.hazmat.primitives.serialization import Encoding
 
 from metalswarm.docker.api import NOT_INSTALLED, EngineSilent, EngineUnready
 from metalswarm.errors import ClusterError, HostError, HostFault
+from metalswarm.model.node import Node
 from metalswarm.swarm.managers import ReachableManagers, open_manager
 from metalswarm.swarm.membership.nodes import set_availability
 from metalswarm.wait import Run
@@ -41,7 +42,7 @@ def look(tmp_path, *, wanted="manager", certified="manager", cluster=SWARM, swar
     api = SimpleNamespace(
         info=answers("info", {"Name": "n1", "Swarm": own}),
         swarm=answers("swarm", SWARM),
-        nodes=answers("nodes", [node]),
+        nodes=answers("nodes", [Node.of(node)]),
     )
     ssh = SimpleNamespace(read=answers("certificate", certificate(certified)))
     return ReachableManagers(SimpleNamespace(fleet=small_fleet(tmp_path)), "blue")._view(ssh, api, swarm), asked
@@ -79,7 +80,7 @@ def test_a_manager_that_had_no_leader_is_asked_for_its_swarm(tmp_path):
 )
 def test_a_change_of_a_node_waits_for_an_election_but_not_for_a_demoted_manager(seen, waits):
     refusal = EngineUnready("refused", status=503, host="n3", tried="GET /nodes/id1", seen=seen)
-    api = Mock(node=Mock(side_effect=[refusal, {"ID": "id1", "Spec": {"Role": "worker"}, "Version": {"Index": 1}}]))
+    api = Mock(node=Mock(side_effect=[refusal, Node.of({"ID": "id1", "Spec": {"Role": "worker"}})]))
     api.services.return_value = []
     with nullcontext() if waits else pytest.raises(EngineUnready):
         set_availability(api, "id1", "active", deadline=Run().deadline(60), host="n1")

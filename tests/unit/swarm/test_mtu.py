@@ -9,11 +9,13 @@ import pytest
 
 from metalswarm.compose.normal_form import MTU_OPTION, with_mtu
 from metalswarm.context import Context
+from metalswarm.docker.api import DockerApi
 from metalswarm.errors import PlanRefused
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.swarm.network import ingress
 from metalswarm.swarm.network.mtu import admit_card, detected_mtu, first_labels, read_card
 from metalswarm.wait import Run
+from tests.docker_entries import plain_service
 from tests.unit.small_fleet import small_fleet
 
 
@@ -30,6 +32,7 @@ def swarm(founder=None, *, services=()):
     entry = {"Version": {"Index": 1}, "Spec": {"Labels": first_labels(("eth1", founder)) if founder else {}}}
     api, networks = MagicMock(), [{"Id": "1", "Name": "ingress", "Ingress": True, "IPAM": {}}]
     api.swarm.return_value, api.services.return_value, api.networks.return_value = entry, services, networks
+    api.swarm_labels.side_effect = lambda: DockerApi.swarm_labels(api)
     api.swarm_update.side_effect = lambda _, spec: entry.update(Spec=spec)
     api.remove.side_effect = lambda *_: networks.clear()
     api.network_create.side_effect = lambda body: networks.append({"Id": "2", "IPAM": {}, **body})
@@ -78,7 +81,7 @@ def test_only_a_new_swarm_takes_the_smallest_mtu(ctx, founder, cards, detected, 
 
 
 def test_a_swarm_with_services_refuses_a_smaller_card(ctx):
-    api = swarm(1450, services=[{"Spec": {"Name": "web"}}])
+    api = swarm(1450, services=[plain_service("s", "web", 1)])
     join(ctx, api, 1450)
     with pytest.raises(PlanRefused, match="eth1 has MTU 1400, but the networks of blue need 1450") as caught:
         join(ctx, api, 1400)

@@ -5,10 +5,10 @@ import pytest
 
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError
+from metalswarm.model.node import Node, Role
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.swarm.membership.gates import before_demotion, missing_managers
-from metalswarm.swarm.plan import Role
-from metalswarm.swarm.state import Node, View
+from metalswarm.swarm.state import View
 from metalswarm.wait import Run
 from tests.unit.small_fleet import small_fleet
 
@@ -17,7 +17,7 @@ def node(name: str, **changes: object) -> Node:
     found = Node(
         id=f"id-{name}",
         name=name,
-        role=Role.MANAGER,
+        wanted_role=Role.MANAGER,
         voter=True,
         reachable=True,
         leader=False,
@@ -63,7 +63,7 @@ def test_a_lost_manager_is_not_waited_for(ctx: Context) -> None:
 
 
 def test_nobody_waits_for_a_manager_that_was_demoted_by_hand_and_that_the_run_leaves_so(ctx: Context) -> None:
-    worker = node("n1", role=Role.WORKER, reachable=False)
+    worker = node("n1", wanted_role=Role.WORKER, voter=False, reachable=False)
     assert "n1" in str(waits(ctx, worker, node("n2"))), "its own link may come yet"
     settled = replace(ctx, _settled={"n1"})
     for seen in ((worker, node("n2")), (node("n2"),)):

@@ -4,12 +4,14 @@ from dataclasses import replace
 
 import pytest
 
-from metalswarm.swarm.tasks.placement import NodeCandidate, Service, fits, only_here
+from metalswarm.model.node import Node
+from metalswarm.swarm.tasks.placement import only_here
+from tests.docker_entries import plain_service
 
-WEB = NodeCandidate(
-    "a", "n4", "n4", "worker", True, "10.0.0.4", "linux", "x86_64", labels={"tier": "Web"}, engine_labels={"ssd": "yes"}
+WEB = Node(
+    "a", "n4", address="10.0.0.4", os="linux", arch="x86_64", labels={"tier": "Web"}, engine_labels={"ssd": "yes"}
 )
-ANY = Service("s", "shop", 2)
+ANY = plain_service("s", "shop", 2)
 
 
 @pytest.mark.parametrize(
@@ -35,7 +37,7 @@ ANY = Service("s", "shop", 2)
     ],
 )
 def test_a_constraint(constraint: str, met: bool) -> None:
-    assert fits(replace(ANY, constraints=(constraint,)), WEB) is met
+    assert ANY.with_constraints([constraint]).fits(WEB) is met
 
 
 @pytest.mark.parametrize(
@@ -48,18 +50,20 @@ def test_a_constraint(constraint: str, met: bool) -> None:
     ],
 )
 def test_a_platform(platforms: tuple[tuple[str, str], ...], met: bool) -> None:
-    assert fits(replace(ANY, platforms=platforms), WEB) is met
+    listed = [{"OS": system, "Architecture": arch} for system, arch in platforms]
+    assert ANY.with_placement(Platforms=listed).fits(WEB) is met
 
 
 def test_the_last_place_of_a_service() -> None:
-    other = replace(WEB, id="b", host="n5", name="n5")
-    boss = replace(WEB, id="c", host="n1", name="n1", role="manager", labels={})
-    web = replace(ANY, name="web", constraints=("node.labels.tier==web",))
-    none = replace(web, id="t", name="asleep", replicas=0)
-    agent = replace(web, id="u", name="agent", replicas=None)
+    other = replace(WEB, id="b", name="n5")
+    boss = replace(WEB, id="c", name="n1", wanted_role="manager", labels={})
+    web, none, agent = (
+        plain_service(name, name, replicas, "node.labels.tier==web")
+        for name, replicas in (("web", 2), ("asleep", 0), ("agent", None))
+    )
     services = (web, ANY, none, agent)
     assert only_here(services, (WEB, other, boss), "a") == ()
-    assert only_here(services, (WEB, replace(other, open=False), boss), "a") == (web,)
+    assert only_here(services, (WEB, replace(other, availability="drain"), boss), "a") == (web,)
     assert only_here(services, (WEB,), "a") == (ANY, web), "without any other node it is everybody's last"
     assert only_here(services, (boss,), "a") == (), "it is listed no more"
     assert only_here(services, (replace(WEB, labels={}), boss), "a") == (), "it never was a place for web"

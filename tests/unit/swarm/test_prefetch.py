@@ -1,7 +1,7 @@
 """The nodes that need an image before a drain."""
 
+from metalswarm.model.task import Task
 from metalswarm.swarm.image_supply.prefetch import likely_nodes
-from metalswarm.swarm.tasks.placement import Task
 from tests.unit.swarm.test_advice import node, service
 
 NODES = [node(f"n{i}", tier="web" if i else "db") for i in range(500)]

@@ -4,10 +4,14 @@ from dataclasses import replace
 
 import pytest
 
-from metalswarm.swarm.tasks.placement import NodeCandidate, Service, Task, gaining, update_seconds
+from metalswarm.model.node import Node
+from metalswarm.model.service import Service
+from metalswarm.model.task import Task
+from metalswarm.swarm.tasks.placement import gaining, update_seconds
+from tests.docker_entries import plain_service
 
-SHOP = Service("s", "shop", 4)
-PLACES = [NodeCandidate(name, f"n{name}", f"n{name}", "worker", True, labels={"rack": name}) for name in "123"]
+SHOP = plain_service("s", "shop", 4)
+PLACES = [Node(name, f"n{name}", "worker", labels={"rack": name}) for name in "123"]
 
 
 def tasks(*nodes: str) -> list[Task]:
@@ -20,10 +24,11 @@ def tasks(*nodes: str) -> list[Task]:
         ("1122", SHOP, True),
         ("12", SHOP, False),  # as even as it gets
         ("1123", SHOP, False),
-        ("1122", replace(SHOP, updating=True), False),
-        ("1122", replace(SHOP, labels={"metalswarm.rebalance": "false"}), False),
-        ("1122", replace(SHOP, constraints=("node.labels.rack!=3",)), False),
-        ("1122", replace(SHOP, replicas=None), False),
+        ("1122", replace(SHOP, update_state="updating"), False),
+        ("1122", replace(SHOP, update_state="paused"), False),
+        ("1122", SHOP.with_labels({"metalswarm.rebalance": "false"}), False),
+        ("1122", SHOP.with_constraints(["node.labels.rack!=3"]), False),
+        ("1122", plain_service("s", "shop", None), False),
         ("", SHOP, False),
     ],
 )
@@ -33,7 +38,7 @@ def test_what_gains(nodes: str, service: Service, gains: bool) -> None:
 
 def test_nothing_moves_for_a_node_that_did_not_join_or_takes_no_work() -> None:
     assert gaining([SHOP], tasks(*"1122"), PLACES, ["n1"]) == ()
-    drained = [*PLACES[:2], replace(PLACES[2], open=False)]
+    drained = [*PLACES[:2], replace(PLACES[2], availability="drain")]
     assert gaining([SHOP], tasks(*"1122"), drained, ["n3"]) == ()
 
 

@@ -5,17 +5,20 @@ from dataclasses import replace
 import pytest
 
 from metalswarm.cluster.statement import Statement
+from metalswarm.model.node import Node
+from metalswarm.model.replicas import Health, live_tasks, replicas_by_host
+from metalswarm.model.service_state import Phase, ServiceState
+from metalswarm.model.snapshot import Snapshot
+from metalswarm.model.task import Task
 from metalswarm.swarm.health.checkup import Checkup
-from metalswarm.swarm.health.state import Health
-from metalswarm.swarm.redundancy.count import Redundancy, hosts_beyond_minimum, live_tasks, replicas_by_host
-from metalswarm.swarm.tasks.placement import NodeCandidate, Service, Task
-from metalswarm.swarm.tasks.service_state import Phase, ServiceState
+from metalswarm.swarm.redundancy.count import Redundancy, hosts_beyond_minimum
+from tests.docker_entries import plain_service
 
 HEALTHY, UNKNOWN, STARTING = Health.HEALTHY, Health.UNKNOWN, Health.STARTING
 FAILING, UNLISTED, MISSING, AWAY = Health.FAILING, Health.UNLISTED, Health.MISSING, Health.AWAY
-GLOBAL = Service("s", "db", None, constraints=("node.role==worker",))
-REPLICATED = replace(GLOBAL, replicas=2)
-N1, N2 = (NodeCandidate(f"id-{host}", host, host, "worker", open=True) for host in ("n1", "n2"))
+GLOBAL = plain_service("s", "db", None, "node.role==worker")
+REPLICATED = GLOBAL.scaled(2)
+N1, N2 = (Node(f"id-{host}", host, "worker") for host in ("n1", "n2"))
 RUNNING = Task("t", "s", 0, N1.id, "running", "running", "9")
 
 
@@ -91,22 +94,27 @@ def test_the_advice_for_replicas_that_need_no_repair():
     [
         ({}, {}, True),
         ({"wanted": "ready"}, {}, True),
-        ({}, {"open": False}, True),
+        ({}, {"availability": "pause"}, True),
         ({"wanted": "shutdown"}, {}, False),
         ({"service": "other"}, {}, False),
         ({"node": ""}, {}, False),
-        ({}, {"open": False, "keeps_tasks": False}, False),
-        ({}, {"role": "manager"}, False),
+        ({}, {"availability": "drain"}, False),
+        ({}, {"wanted_role": "manager"}, False),
     ],
 )
 def test_a_task_that_swarm_is_about_to_stop_does_not_count(task, node, counts):
-    assert [*live_tasks(GLOBAL, [replace(RUNNING, **task)], [replace(N1, **node)]).values()] == ["n1"] * counts
+    swarm = Snapshot([GLOBAL], [replace(RUNNING, **task)], [replace(N1, **node)])
+    assert [*live_tasks(GLOBAL, swarm).values()] == ["n1"] * counts
+
+
+def replicas_of(service, tasks, nodes, containers):
+    return replicas_by_host(service, Snapshot([service], tasks, nodes), containers)
 
 
 def test_only_a_global_service_lacks_a_replica_on_each_host_that_fits():
-    nodes = [N1, replace(N2, open=False), NodeCandidate("id-n3", "n3", "n3", "manager", open=True)]
-    assert replicas_by_host(GLOBAL, [], nodes, {}) == {"n1": MISSING, "n2": AWAY}
-    assert replicas_by_host(REPLICATED, [], nodes, {}) == {}
+    nodes = [N1, replace(N2, availability="pause"), Node("id-n3", "n3", "manager")]
+    assert replicas_of(GLOBAL, [], nodes, {}) == {"n1": MISSING, "n2": AWAY}
+    assert replicas_of(REPLICATED, [], nodes, {}) == {}
 
 
 @pytest.mark.parametrize(
@@ -120,14 +128,14 @@ def test_only_a_global_service_lacks_a_replica_on_each_host_that_fits():
     ],
 )
 def test_a_replica_is_healthy_only_if_swarm_and_its_host_agree(state, answers, health):
-    assert replicas_by_host(GLOBAL, [replace(RUNNING, state=state)], [N1], answers) == {"n1": health}
+    assert replicas_of(GLOBAL, [replace(RUNNING, state=state)], [N1], answers) == {"n1": health}
 
 
 def after(*states, now="starting", **differences):
     """Return the state of n1's replica after earlier tasks, which the managers list with the newest first."""
     ended = replace(RUNNING, wanted="shutdown", **differences)
     earlier = [replace(ended, id=f"t{at}", state=state, created=str(at)) for at, state in enumerate(states)]
-    return replicas_by_host(GLOBAL, [replace(RUNNING, state=now), *earlier[::-1]], [N1], {"t": HEALTHY})["n1"]
+    return replicas_of(GLOBAL, [replace(RUNNING, state=now), *earlier[::-1]], [N1], {"t": HEALTHY})["n1"]
 
 
 def test_a_starting_replica_is_given_up_only_after_three_failures_of_its_own_in_a_row():

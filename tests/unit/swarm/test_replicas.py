@@ -10,6 +10,7 @@ from metalswarm.cluster.rollout_state.plan import Group, Slot
 from metalswarm.cluster.rollout_state.slots import RolloutSlots
 from metalswarm.swarm.membership.drain import WorkLeft, drain_replaced
 from metalswarm.wait import Run
+from tests.docker_entries import ManagerOf
 
 HOSTS = {"a": "n4", "b": "n5", "c": "n6"}
 
@@ -95,7 +96,7 @@ def empty(swarm: Swarm, slots: RolloutSlots | None = None, *, seconds: float = 0
         fleet=fleet,
         shared=lambda kind: kind(),
     )
-    manager: Any = swarm
+    manager = ManagerOf(swarm)
     drain_replaced(ctx, "blue", manager, "a", swarm.drain, deadline=ctx.run.deadline(seconds), host="n4")
     return swarm
 

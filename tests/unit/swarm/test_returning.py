@@ -1,14 +1,16 @@
 """Services that must run again after a node's change."""
 
 from datetime import UTC, datetime
-from typing import Any
 
 import pytest
 
-from metalswarm.swarm.tasks.placement import NodeCandidate, Task
+from metalswarm.model.node import Node
+from metalswarm.model.service import Service
+from metalswarm.model.task import Task
 from metalswarm.swarm.tasks.returning import Missing, find_missing, steady_on
+from tests.docker_entries import plain_service
 
-NODE = NodeCandidate("a", "n1", "n1", "worker", open=True)
+NODE = Node("a", "n1", "worker")
 EXIT, MOUNT = "task: non-zero exit (1)", "bind source path does not exist: /srv"
 
 
@@ -17,9 +19,8 @@ def task(state: str, second: int, node: str = "a") -> Task:
     return Task(f"t{second}", "s", 0, node, state, "running", f"2026-01-01T00:00:{second:02}.000000000", message)
 
 
-def service(replicas: int | None = None, *constraints: str) -> dict[str, Any]:
-    mode = {"Global": {}} if replicas is None else {"Replicated": {"Replicas": replicas}}
-    return {"ID": "s", "Spec": {"Name": "s", "Mode": mode, "TaskTemplate": {"Placement": {"Constraints": constraints}}}}
+def service(replicas: int | None = None, *constraints: str) -> Service:
+    return plain_service("s", "s", replicas, *constraints)
 
 
 @pytest.mark.parametrize(
@@ -44,7 +45,7 @@ def test_a_global_task_must_run_here_and_a_replica_anywhere() -> None:
 
 
 @pytest.mark.parametrize("entry", [service(0), service(None, "node.role==manager")])
-def test_a_service_that_no_longer_wants_the_node_is_not_missed(entry: dict[str, Any]) -> None:
+def test_a_service_that_no_longer_wants_the_node_is_not_missed(entry: Service) -> None:
     assert find_missing(entry, [], NODE, ended=()) is None
 
 

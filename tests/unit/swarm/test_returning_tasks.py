@@ -5,9 +5,9 @@ from unittest.mock import MagicMock
 import pytest
 
 from metalswarm.docker.api import EngineSilent
+from metalswarm.model.restarts import is_returning
+from metalswarm.model.task import Task
 from metalswarm.swarm.membership import join
-from metalswarm.swarm.tasks.placement import Task
-from metalswarm.swarm.tasks.restarts import is_returning
 from metalswarm.wait import Run
 
 GONE = "No such container: shop_data.1.8349nest7ffpl0obu1yt2us6j"

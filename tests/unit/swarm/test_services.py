@@ -9,27 +9,35 @@ from typing import Any
 import pytest
 
 from metalswarm.cluster.statement import Statement
+from metalswarm.model.node import Node
+from metalswarm.model.replicas import Health
+from metalswarm.model.service import Service
+from metalswarm.model.service_state import Phase, ServiceState, examine_service, state_of
+from metalswarm.model.task import Task
 from metalswarm.settings.sections.limits import Deadlines
 from metalswarm.swarm.health.checkup import Checkup
-from metalswarm.swarm.health.state import Health
 from metalswarm.swarm.supervision import activity, services
 from metalswarm.swarm.supervision.durations import (
     own_update_seconds,
     seconds_until_rollback,
 )
 from metalswarm.swarm.supervision.services import _Watches, await_services
-from metalswarm.swarm.tasks.placement import NodeCandidate, Service, Task
-from metalswarm.swarm.tasks.service_state import Phase, ServiceState, changed_at, examine_service, state_of
 from metalswarm.wait import Run
+from tests.docker_entries import ManagerOf, plain_service
 
 NO_IMAGE = "No such image: shop:9"
 NO_PORT = "no suitable node (host-mode port already in use on 1 node)"
 EXIT = "task: non-zero exit (1)"
-NODES = [NodeCandidate(f"n{number}", f"n{number}", f"n{number}", "worker", open=True) for number in (1, 2)]
+NODES = [Node(f"n{number}", f"n{number}", "worker") for number in (1, 2)]
 
 
 def task(state: str, wanted: str = "running", message: str = "", created: str = "1", slot: int = 1) -> Task:
     return Task(f"{state}{created}-{slot}", "web", slot, "n1", state, wanted, created, message)
+
+
+def may_end(replicas: int | None, update_state: str = "") -> Service:
+    service = plain_service("web", "web", replicas, update_state=update_state)
+    return replace(service, spec={**service.spec, "TaskTemplate": {"RestartPolicy": {"Condition": "on-failure"}}})
 
 
 CASES: dict[str, tuple[int | None, str, list[Task], str]] = {
@@ -69,7 +77,7 @@ CASES: dict[str, tuple[int | None, str, list[Task], str]] = {
 @pytest.mark.parametrize("case", CASES)
 def test_progress(case: str) -> None:
     replicas, state, tasks, missing = CASES[case]
-    assert str(state_of(Service("web", "web", replicas), {"State": state}, tasks, NODES)) == missing
+    assert str(state_of(may_end(replicas, state), tasks, NODES)) == missing
 
 
 @pytest.mark.parametrize(
@@ -86,35 +94,35 @@ def test_progress(case: str) -> None:
 def test_a_completed_task_is_no_replica_of_a_service_that_always_restarts(policy: dict[str, Any], problem: str) -> None:
     spec = {"Name": "web", "Mode": {"Replicated": {"Replicas": 1}}, "TaskTemplate": {"RestartPolicy": policy}}
     entry = {"ID": "web", "CreatedAt": "2026-01-01T00:00:00Z", "Spec": spec}
-    assert examine_service(entry, [task("complete", "shutdown")], NODES).problem == problem
+    assert examine_service(Service.of(entry), [task("complete", "shutdown")], NODES).problem == problem
 
 
 def test_a_task_that_has_completed_on_a_former_node_hides_no_missing_one() -> None:
     tasks = [task("running", slot=0), replace(task("complete", "shutdown", slot=0), node="n9")]
-    assert str(state_of(Service("web", "web", None), {}, tasks, NODES)) == "1 of 2 tasks run"
+    assert str(state_of(may_end(None), tasks, NODES)) == "1 of 2 tasks run"
 
 
 def test_a_global_service_without_a_fitting_node_waits_for_none() -> None:
-    service = Service("web", "web", None, ("node.labels.gpu==true",))
-    assert state_of(service, {}, [], NODES).phase is Phase.RUNS
+    service = plain_service("web", "web", None, "node.labels.gpu==true")
+    assert state_of(service, [], NODES).phase is Phase.RUNS
 
 
 @pytest.mark.parametrize("state", ["paused", "rollback_started", "rollback_paused", "rollback_completed"])
 def test_a_failed_update_is_an_error_with_its_cause(state: str) -> None:
-    service, update = Service("web", "web", 1), {"State": state, "Message": "update paused due to failure"}
+    service = plain_service("web", "web", 1, update_state=state, update_message="update paused due to failure")
     words = f"the update has failed ({state.replace('_', ' ')})"
-    rejected = state_of(service, update, [task("rejected", "shutdown", NO_IMAGE)], NODES)
+    rejected = state_of(service, [task("rejected", "shutdown", NO_IMAGE)], NODES)
     assert rejected == ServiceState(Phase.FAILS, words, NO_IMAGE, running=0, wanted=1)
-    runs = state_of(service, update, [task("running")], NODES)
-    assert runs == ServiceState(Phase.FAILS, words, update["Message"], running=1, wanted=1)
+    runs = state_of(service, [task("running")], NODES)
+    assert runs == ServiceState(Phase.FAILS, words, service.update_message, running=1, wanted=1)
 
 
 @pytest.mark.parametrize(("action", "seconds"), [("rollback", 2 * (300 + 3 * (10 + 30) + 5)), ("pause", 2 * 5)])
 def test_the_wait_for_an_update_outlasts_the_health_checks_that_decide_its_rollback(action: str, seconds: int) -> None:
     template = {"ContainerSpec": {"Healthcheck": {"StartPeriod": 300 * 10**9, "Interval": 10 * 10**9}}}
     spec = {"Name": "web", "Mode": {"Replicated": {"Replicas": 2}}, "TaskTemplate": template}
-    entry = {"ID": "web", "PreviousSpec": spec, "Spec": {**spec, "UpdateConfig": {"FailureAction": action}}}
-    assert own_update_seconds(entry, 3, start=seconds_until_rollback(entry)) == seconds
+    web = Service("web", {**spec, "UpdateConfig": {"FailureAction": action}}, previous_spec=spec)
+    assert own_update_seconds(web, 3, start=seconds_until_rollback(web)) == seconds
 
 
 class Clock:
@@ -176,12 +184,12 @@ def watching(swarm: Swarm, clock: Clock) -> Any:
     context = SimpleNamespace(
         run=Run(), fleet=SimpleNamespace(facts=lambda _: None, deadlines=Deadlines()), shared=lambda kind: kind()
     )
-    yield _Watches(context, "blue", swarm.services())
+    yield _Watches(context, "blue", ManagerOf(swarm).services())
 
 
 def look(watches: Any, swarm: Swarm, clock: Clock, seconds: float = 1) -> list[str]:
     clock.now += seconds
-    return [watch.name for watch in watches.look(swarm)]
+    return [watch.name for watch in watches.look(ManagerOf(swarm))]
 
 
 def test_an_image_that_is_missing_ends_the_wait_after_three_tasks() -> None:
@@ -197,7 +205,7 @@ def test_an_image_that_is_missing_ends_the_wait_after_three_tasks() -> None:
 def test_replicas_that_fail_together_get_another_attempt() -> None:
     failed = [task("rejected", "shutdown", "network not found", slot=slot) for slot in (1, 2, 3)]
     new = [task("preparing", created="2", slot=slot) for slot in (1, 2, 3)]
-    assert state_of(Service("web", "web", 3), {}, [*failed, *new], NODES).phase is Phase.STARTS
+    assert state_of(plain_service("web", "web", 3), [*failed, *new], NODES).phase is Phase.STARTS
 
 
 def test_a_container_that_ends_may_wait_for_a_service_that_still_starts() -> None:
@@ -237,7 +245,9 @@ def test_a_task_that_never_becomes_healthy_gives_its_last_check(monkeypatch: pyt
         swarm.add("web", "starting")
         look(watches, swarm, clock)
         clock.now += 10
-        assert services._awaited(watches.look(swarm)) == "web (health check on n1: curl: (7) Failed to connect)"
+        assert (
+            services._awaited(watches.look(ManagerOf(swarm))) == "web (health check on n1: curl: (7) Failed to connect)"
+        )
         assert "curl: (7) Failed to connect" in watches.failures()["web"].cause
 
 
@@ -273,7 +283,7 @@ def test_a_decision_is_shown_at_once_and_ends_the_wait_for_dependent_services(mo
     with watching(swarm, clock) as watches:
         look(watches, swarm, clock)
         clock.now += 10
-        assert services._awaited(watches.look(swarm)).startswith(
+        assert services._awaited(watches.look(ManagerOf(swarm))).startswith(
             "db (on n1, a person must decide: no primary; run `pro"
         )
         assert look(watches, swarm, clock, 60) == []
@@ -328,15 +338,18 @@ def test_a_new_task_is_monitored_once(
 
 def test_errors_from_before_a_change_do_not_count() -> None:
     """A correction begins while Swarm still tries the old image."""
-    entry: dict[str, Any] = {"CreatedAt": "2026-01-01T00:00:00Z", "UpdatedAt": "2026-01-01T00:00:09.5Z"}
-    assert changed_at(entry) == "2026-01-01T00:00:00.000000000"
+    entry: dict[str, Any] = {"Spec": {}, "CreatedAt": "2026-01-01T00:00:00Z", "UpdatedAt": "2026-01-01T00:00:09.5Z"}
+    assert Service.of(entry).changed_at == "2026-01-01T00:00:00.000000000"
     updated = entry | {"PreviousSpec": {}}
-    assert changed_at(updated) == "2026-01-01T00:00:09.500000000"
-    assert changed_at(updated | {"UpdateStatus": {"StartedAt": "2026-01-01T00:00:05Z"}}) < changed_at(updated)
+    assert Service.of(updated).changed_at == "2026-01-01T00:00:09.500000000"
+    assert (
+        Service.of(updated | {"UpdateStatus": {"StartedAt": "2026-01-01T00:00:05Z"}}).changed_at
+        < Service.of(updated).changed_at
+    )
     old = [task("rejected", "shutdown", NO_IMAGE, created) for created in "123"]
-    service = Service("web", "web", 1)
-    assert state_of(service, {}, [*old, task("preparing", created="5")], NODES, since="4").phase is Phase.STARTS
-    assert state_of(service, {}, [*old, task("preparing", created="5")], NODES, since="1").phase is Phase.FAILS
+    service = plain_service("web", "web", 1)
+    assert state_of(service, [*old, task("preparing", created="5")], NODES, since="4").phase is Phase.STARTS
+    assert state_of(service, [*old, task("preparing", created="5")], NODES, since="1").phase is Phase.FAILS
 
 
 @pytest.mark.parametrize(
@@ -357,7 +370,7 @@ def test_the_end_of_a_wait_claims_no_success_and_no_join(
     monkeypatch.setattr(services, "timeout", lambda *_: 10)
     fleet = SimpleNamespace(facts=lambda _: None, deadlines=Deadlines(swarm=10, job=10))
     ctx: Any = SimpleNamespace(run=Run(progress=reject_after), fleet=fleet, shared=lambda kind: kind())
-    assert await_services(ctx, "blue", lambda: nullcontext(swarm), ["web"])["web"].cause == NO_IMAGE
+    assert await_services(ctx, "blue", lambda: nullcontext(ManagerOf(swarm)), ["web"])["web"].cause == NO_IMAGE
     assert lines[-1].startswith(last_line)
 
 
@@ -378,4 +391,4 @@ def test_the_last_run_of_a_removed_replica_does_not_stand_for_another_replica(po
     tasks = [task(removed[0], "shutdown", created=removed[1], slot=2)]
     for created, state in enumerate(present, start=2):
         tasks.append(task(state, "running" if state == "pending" else "shutdown", created=str(created)))
-    assert examine_service({"ID": "web", "Spec": spec, "CreatedAt": "0"}, tasks, NODES).running == running
+    assert examine_service(Service("web", spec, created="0"), tasks, NODES).running == running

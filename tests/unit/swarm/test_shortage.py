@@ -1,22 +1,23 @@
 """Pools that are too small for the reservations of a service."""
 
 from pathlib import Path
-from typing import Any
 
 import pytest
 
+from metalswarm.model.node import Node
+from metalswarm.model.service import Service
+from metalswarm.model.task import Task
 from metalswarm.swarm.supervision.advice import SwarmServices
 from metalswarm.swarm.supervision.shortage import Shortage, find_shortage
-from metalswarm.swarm.tasks.placement import NodeCandidate, Task
 from tests.unit.proposals.drafts import draft_of
 
 GIB = 2**30
 FULL = "no suitable node (insufficient resources on 2 nodes)"
 
 
-def entry(**reservations: int) -> dict[str, Any]:
+def entry(**reservations: int) -> Service:
     template = {"Resources": {"Reservations": reservations}, "Placement": {"Constraints": ["node.role==worker"]}}
-    return {"ID": "s", "Spec": {"Name": "shop_web", "Mode": {"Replicated": {"Replicas": 9}}, "TaskTemplate": template}}
+    return Service("s", {"Name": "shop_web", "Mode": {"Replicated": {"Replicas": 9}}, "TaskTemplate": template})
 
 
 @pytest.mark.parametrize(
@@ -35,9 +36,7 @@ def test_a_service_lacks_as_many_hosts_as_its_waiting_tasks_fill(
 ) -> None:
     hosts = draft_of(tmp_path).fleet.hosts
     nodes = [
-        NodeCandidate(
-            name, name, name, "manager" if host.is_manager else "worker", True, cpus=4 * 10**9, memory=16 * GIB
-        )
+        Node(name, name, "manager" if host.is_manager else "worker", cpus=4 * 10**9, memory=16 * GIB)
         for name, host in hosts.items()
         if host.cluster
     ]

@@ -9,12 +9,13 @@ from cryptography.x509.oid import NameOID
 
 from metalswarm.errors import Cancelled, ClusterError, PlanRefused
 from metalswarm.locks import cluster_lock
+from metalswarm.model.node import Node, Role
 from metalswarm.settings.access import Access
 from metalswarm.settings.sections.swarm import SwarmSpec
 from metalswarm.swarm.membership.engine import control_listen, join_addresses
-from metalswarm.swarm.plan import LocalState, Role
+from metalswarm.swarm.plan import LocalState
 from metalswarm.swarm.spec import NodeSpec, merged_labels
-from metalswarm.swarm.state import Local, View, _local, node_of
+from metalswarm.swarm.state import Local, View, _local
 from metalswarm.wait import Run
 
 
@@ -31,7 +32,7 @@ def entry(node: str, host: str, *, role: str = "worker", raft: str | None = None
 
 
 def view(*entries: dict[str, object]) -> View:
-    return View("swarm", tuple(node_of(one) for one in entries))
+    return View("swarm", tuple(map(Node.of, entries)))
 
 
 def test_who_votes_counts_as_a_manager_and_who_is_only_wanted_does_not() -> None:

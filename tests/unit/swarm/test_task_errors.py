@@ -11,13 +11,14 @@ import pytest
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault
 from metalswarm.masking import keep_stack_secrets
+from metalswarm.model.node import Node
+from metalswarm.model.task import Task
 from metalswarm.settings.secrets.credentials import Credentials
-from metalswarm.swarm.tasks.placement import NodeCandidate, Task
 from metalswarm.swarm.tasks.task_errors import TaskErrors
 from metalswarm.wait import Run
 from tests.unit.small_fleet import document, small_fleet
 
-NODES = [NodeCandidate("id4", "n4", "n4", "worker", open=True)]
+NODES = [Node("id4", "n4", "worker")]
 TOKEN = "made-up" * 40
 PULL = (
     r'time="2026-12-23T18:00:00Z" level=error msg="pulling image failed" '

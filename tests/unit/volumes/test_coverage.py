@@ -2,7 +2,9 @@
 
 import pytest
 
-from metalswarm.compose.services.volumes import DISPOSABLE, PINNED, Consumer, Mount
+from metalswarm.compose.services.volumes import Consumer
+from metalswarm.model.labels import DISPOSABLE, PINNED
+from metalswarm.model.volume import Mount
 from metalswarm.volumes.decisions.coverage import find_gaps, with_anonymous
 
 NAMED, BIND = Mount("volume", "shop_data", "/data"), Mount("bind", "/srv/wiki", "/data")

@@ -2,10 +2,10 @@
 
 import pytest
 
+from metalswarm.model.volume import Binding
 from metalswarm.settings.sections.limits import Limits
 from metalswarm.volumes.decisions.doubts import Doubt, refusal
 from metalswarm.volumes.decisions.locate import Evidence, locate
-from metalswarm.volumes.spec import Binding
 from metalswarm.volumes.stock.census_spec import Usage
 from tests.unit.volumes.census_text import census_of
 

@@ -7,8 +7,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from metalswarm.compose.services.volumes import NO_DATA, Mount
+from metalswarm.compose.services.volumes import NO_DATA
 from metalswarm.features.backups.files import _skipped_paths
+from metalswarm.model.volume import Mount
 from metalswarm.volumes.decisions.mounts import pinned_directories
 
 PATHS = [

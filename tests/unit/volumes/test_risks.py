@@ -5,9 +5,9 @@ from dataclasses import replace
 import pytest
 
 from metalswarm.compose.services.volumes import Consumer
-from metalswarm.swarm.tasks.placement import NodeCandidate
-from metalswarm.volumes.records.observe import Seen
-from metalswarm.volumes.spec import Binding
+from metalswarm.model.node import Node
+from metalswarm.model.volume import Binding
+from metalswarm.volumes.records.observe import SwarmVolumes
 from metalswarm.volumes.updating.risks import Erasure, at_risk
 from tests.unit.small_fleet import document, small_fleet
 from tests.unit.volumes.census_text import census_of
@@ -17,8 +17,8 @@ SEVERAL, CACHE = replace(DB, obstacle="several replicas"), Consumer("db", dispos
 
 
 def swarm(binding=None, *hosts):
-    nodes = [NodeCandidate(host, host, host, "worker", True) for host in hosts]
-    return [Seen({"data": binding} if binding else {}, nodes, {}, (), ())]
+    nodes = [Node(host, host, "worker") for host in hosts]
+    return [SwarmVolumes(nodes=nodes, bindings={"data": binding} if binding else {})]
 
 
 @pytest.mark.parametrize(

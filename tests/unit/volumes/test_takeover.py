@@ -3,10 +3,10 @@
 import pytest
 
 from metalswarm.errors import PlanRefused
+from metalswarm.model.volume import Binding
 from metalswarm.settings.sections.limits import Limits
 from metalswarm.volumes.decisions.snapshots import Catalog, Snapshot
 from metalswarm.volumes.restoring.takeover import _consented_backup
-from metalswarm.volumes.spec import Binding
 
 OLDER, NEWEST = (Snapshot(taken, "data", "abc", "n1", f"id{taken}") for taken in (1000, 2000))
 

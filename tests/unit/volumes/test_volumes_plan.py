@@ -4,15 +4,20 @@ from dataclasses import replace
 
 import pytest
 
-from metalswarm.compose.services.volumes import Consumer, consumers_in, with_volumes
-from metalswarm.swarm.tasks.placement import NodeCandidate, Service, only_here
+from metalswarm.compose.services.volumes import Consumer, consumers_in
+from metalswarm.model.constraints import with_volumes
+from metalswarm.model.node import Node
+from metalswarm.model.service import Service
+from metalswarm.model.volume import Binding
+from metalswarm.swarm.tasks.placement import only_here
 from metalswarm.volumes.decisions.plan import choose_hosts, find_groups, unbound_data
 from metalswarm.volumes.records.observe import consumer_of
-from metalswarm.volumes.spec import Binding, Group, Host
+from metalswarm.volumes.spec import Group, Host
+from tests.docker_entries import plain_service
 
 DB = Consumer("db", volumes=("data",), written=("data",))
 NAMED = {"type": "volume", "source": "data", "target": "/data"}
-NODES = [NodeCandidate(name, name, name, "worker", True, memory=8) for name in ("n1", "n2", "n3")]
+NODES = [Node(name, name, "worker", memory=8) for name in ("n1", "n2", "n3")]
 HOSTS = N1, N2, N3 = [Host(node.host, node, takes=True) for node in NODES]
 
 
@@ -51,7 +56,7 @@ def test_a_mount_is_bound_or_warned_of_or_needs_nothing(mount, volume, deploy, b
 
 def test_a_service_that_was_deployed_by_hand_is_not_bound_by_a_deployment():
     template = {"ContainerSpec": {"Mounts": [{"Type": "volume", "Source": "data"}]}}
-    db = consumer_of({"ID": "1", "Spec": {"Name": "db", "TaskTemplate": template}}, by_hand=True)
+    db = consumer_of(Service("1", {"Name": "db", "TaskTemplate": template}), by_hand=True)
     assert not find_groups([db], (), HOSTS)
     assert [*unbound_data(db, ())] == ["volume data of service db (deployed by hand)"]
 
@@ -91,4 +96,4 @@ def test_no_volume_moves_to_a_host_without_room_for_its_service(need):
 
 def test_a_binding_does_not_count_as_a_placement_that_needs_the_host():
     home = replace(NODES[0], labels={"metalswarm.volume.data": "here"})
-    assert not only_here([Service("1", "db", 1, with_volumes((), ["data"]))], [home, NODES[1]], "n1")
+    assert not only_here([plain_service("1", "db", 1, *with_volumes((), ["data"]))], [home, NODES[1]], "n1")

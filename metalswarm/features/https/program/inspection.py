@@ -15,21 +15,21 @@ from http.client import HTTPConnection, HTTPException
 from urllib.parse import quote, urlsplit
 
 from metalswarm.features.timers.engine import Engine, EngineError
+from metalswarm.model.entries import Entry
+from metalswarm.model.labels import SERVICE_LABEL, TRIAL_LABEL
+from metalswarm.model.task import tasks_by_service
 
 from .plan import example_of
 from .routes import (
     API_PORT,
     PROXY_SERVICE,
-    TRIAL_LABEL,
     UNANSWERED,
-    Entry,
     RoutedService,
     RouteFault,
     RouteReport,
     api_routers,
     is_enabled,
     is_proxy_error,
-    is_serving,
     lower_keys,
     proxy_address,
 )
@@ -70,7 +70,7 @@ def inspect_routes(
 
 
 def _find_proxy(engine: Engine) -> Entry | None:
-    filters = json.dumps({"label": [f"com.docker.swarm.service.name={PROXY_SERVICE}"]})
+    filters = json.dumps({"label": [f"{SERVICE_LABEL}={PROXY_SERVICE}"]})
     containers = engine.get(f"/containers/json?filters={quote(filters)}")
     return engine.get(f"/containers/{containers[0]['Id']}/json") if containers else None
 
@@ -80,14 +80,12 @@ def _routed_services(
 ) -> Iterator[tuple[RoutedService, list[str]]]:
     """Yield the services with the addresses of their tasks. Traefik ignores a service without a running task."""
     filters = json.dumps({"desired-state": ["running"]})
-    tasks: dict[str, list[Entry]] = {}
-    for task in filter(is_serving, engine.get(f"/tasks?filters={quote(filters)}")):
-        tasks.setdefault(task["ServiceID"], []).append(task)
-    for entry in engine.get("/services"):
-        name, labels = entry["Spec"]["Name"], lower_keys(entry["Spec"].get("Labels") or {})
-        is_asked = name in names if names else TRIAL_LABEL not in labels
-        if is_asked and is_enabled(labels) and entry["ID"] in tasks:
-            yield RoutedService(name, labels, traefik), [*filter(None, map(proxy_address, tasks[entry["ID"]]))]
+    tasks = tasks_by_service(task for task in engine.tasks(f"?filters={quote(filters)}") if task.is_serving)
+    for service in engine.services():
+        labels = lower_keys(service.labels)
+        is_asked = service.name in names if names else TRIAL_LABEL not in labels
+        if is_asked and is_enabled(labels) and service.id in tasks:
+            yield RoutedService(service.name, labels, traefik), [*filter(None, map(proxy_address, tasks[service.id]))]
 
 
 class _Proxy:

@@ -7,10 +7,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from metalswarm.model.entries import Entry
+from metalswarm.model.task import Task
+
 API_PORT = 8403
 """Port of Traefik's API on the loopback address of the proxy's container."""
-TRIAL_LABEL = "metalswarm.trial"
-"""Label of a service that tries the next version of the service that it names."""
 PROXY_SERVICE, PROXY_NETWORK = "https_proxy", "zz-metalswarm-https"
 
 REJECTED, CLOSED, PARTLY_CLOSED, UNANSWERED = "rejected", "closed", "partly closed", "unanswered"
@@ -31,8 +32,6 @@ _PROXY_ERRORS = {
     (503, b"no available server\n", True),
 }
 _LONGEST_REASON = 200
-
-Entry = Mapping[str, Any]
 
 
 @dataclass(frozen=True)
@@ -192,16 +191,8 @@ def declared_ports(labels: Mapping[str, str]) -> dict[tuple[str, str], int]:
     return {(key[1], key[2]): int(value) for key, value in keys if key and value.isdecimal() and int(value) <= 65535}
 
 
-def is_serving(task: Entry) -> bool:
-    return bool(task["Status"]["State"] == task["DesiredState"] == "running")
-
-
-def proxy_address(task: Entry) -> str:
-    """Return the address of a task in the proxy's network; empty without one."""
-    for attachment in task.get("NetworksAttachments") or ():
-        if attachment["Network"]["Spec"]["Name"] == PROXY_NETWORK and attachment.get("Addresses"):
-            return str(attachment["Addresses"][0].partition("/")[0])
-    return ""
+def proxy_address(task: Task) -> str:
+    return task.address(PROXY_NETWORK)
 
 
 def is_proxy_error(status: int, body: bytes, has_type: bool) -> bool:

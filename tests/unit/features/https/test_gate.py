@@ -1,6 +1,7 @@
 """What the gate does with a trial that has ended, and how it undoes a change."""
 
 from contextlib import nullcontext
+from dataclasses import replace
 from functools import cache
 from types import SimpleNamespace
 
@@ -24,22 +25,24 @@ from metalswarm.features.https.program.routes import (
 )
 from metalswarm.features.https.trial import Candidate, Trial
 from metalswarm.masking import keep_secrets
+from metalswarm.model.service import Service
+from metalswarm.model.task import Task
 from metalswarm.wait import Run
 
 
-def entry(image, port=80, action="rollback"):
+def version(image, port=80, action="rollback"):
     labels = {"traefik.enable": "true", "traefik.http.services.web.loadbalancer.server.port": str(port)}
     spec = {"Name": "shop_web", "Labels": labels, "TaskTemplate": {"ContainerSpec": {"Image": image}}}
-    return {"ID": "web", "Version": {"Index": 1}, "Spec": {**spec, "UpdateConfig": {"FailureAction": action}}}
+    return Service("web", {**spec, "UpdateConfig": {"FailureAction": action}})
 
 
 def test_a_drained_trial_task_is_no_verdict_on_its_version():
-    api = SimpleNamespace(service_tasks=lambda ids: [{"Status": {"State": "shutdown"}}])
+    api = SimpleNamespace(service_tasks=lambda ids: [Task.of({"Status": {"State": "shutdown"}})])
     unchecked = SimpleNamespace(has_health_check=False)
     probes = SimpleNamespace(managers=lambda: nullcontext(api), container=lambda task: unchecked)
-    candidate = Candidate(entry("shop:1"), {}, entry("shop:2")["Spec"]["Labels"], {80}, may_run_twice=True)
+    candidate = Candidate(version("shop:1"), {}, version("shop:2").spec["Labels"], {80}, may_run_twice=True)
     with pytest.raises(ClusterError, match="Swarm has stopped its trial task"):
-        Trial(None, "blue", probes, candidate, entry("shop:2"))._look()
+        Trial(None, "blue", probes, candidate, version("shop:2"))._look()
 
 
 class Swarm:
@@ -63,25 +66,25 @@ class Swarm:
     def services(self):
         return [self.current]
 
-    def service_update(self, id_, version, spec, *, rollback=False):
-        spec = self.current["PreviousSpec"] if rollback else spec
-        self.current = {**self.current, "Spec": spec, "PreviousSpec": self.current["Spec"]}
+    def service_update(self, service, *, rollback=False):
+        spec = self.current.previous_spec if rollback else service.spec
+        self.current = replace(self.current, spec=spec, previous_spec=self.current.spec)
 
     def service_remove(self, name):
-        self.removed.append((name, self.current["Spec"]))
+        self.removed.append((name, self.current.spec))
 
 
 @pytest.mark.parametrize("previous", ["shop:1", "shop:2"])
 def test_a_rollback_returns_to_the_old_version_also_after_a_restart_of_the_new_one(previous, monkeypatch):
     monkeypatch.setattr(restore, "await_services", lambda *given: {})
-    old, swarm = entry("shop:1"), Swarm({**entry("shop:2"), "PreviousSpec": entry(previous)["Spec"]})
+    old, swarm = version("shop:1"), Swarm(replace(version("shop:2"), previous_spec=version(previous).spec))
     confirmation = Confirmation(swarm, "blue", swarm.probes(swarm), {}, {"shop_web": old})
     assert confirmation._undo("shop_web", Problem("closed", "open it")).what == "closed. The service was rolled back"
-    assert swarm.current["Spec"] == old["Spec"]
+    assert swarm.current.spec == old.spec
 
 
 def test_a_cancelled_release_removes_its_trial(monkeypatch):
-    swarm = Swarm(entry("shop:1"))
+    swarm = Swarm(version("shop:1"))
     monkeypatch.setattr(gate, "Probes", swarm.probes)
     route_gate = gate.RouteGate(swarm, "blue", None, print)
     route_gate._trials.add("shop_web--trial")
@@ -92,8 +95,8 @@ def test_a_cancelled_release_removes_its_trial(monkeypatch):
 
 @pytest.mark.parametrize(("state", "port"), [("paused", 80), ("completed", 81)])
 def test_a_paused_change_of_the_port_is_undone_before_its_trial_stops_serving(state, port, monkeypatch):
-    old, new = entry("shop:1", 80, "pause"), entry("shop:2", 81, "pause")
-    swarm = Swarm({**new, "PreviousSpec": old["Spec"], "UpdateStatus": {"State": state}})
+    old, new = version("shop:1", 80, "pause"), version("shop:2", 81, "pause")
+    swarm = Swarm(replace(new, previous_spec=old.spec, update_state=state))
     monkeypatch.setattr(gate, "Probes", swarm.probes)
     route_gate = gate.RouteGate(swarm, "blue", None, print)
 
@@ -105,12 +108,12 @@ def test_a_paused_change_of_the_port_is_undone_before_its_trial_stops_serving(st
     route_gate._create_trials = create_trials
     assert route_gate.admit(SimpleNamespace(name="shop"), "never") == {}
     route_gate.close()
-    assert swarm.removed == [("shop_web--trial", {80: old, 81: new}[port]["Spec"])]
+    assert swarm.removed == [("shop_web--trial", {80: old, 81: new}[port].spec)]
 
 
 def test_an_ordinary_word_that_is_a_secret_is_hidden_in_dockers_refusal(monkeypatch):
     keep_secrets({"horse": "PASSWORD"})
-    swarm = Swarm(entry("shop:1"))
+    swarm = Swarm(version("shop:1"))
     monkeypatch.setattr(gate, "Probes", swarm.probes)
     monkeypatch.setattr(gate, "deploy_stack", lambda *given: "invalid value horse")
     monkeypatch.setattr(gate, "replace", lambda stage, document: stage)
@@ -123,27 +126,27 @@ def test_an_ordinary_word_that_is_a_secret_is_hidden_in_dockers_refusal(monkeypa
 
 @pytest.mark.parametrize(("kind", "port"), [(REJECTED, "81"), (CLOSED, "80")])
 def test_new_containers_keep_their_port_if_only_a_router_is_rejected(kind, port):
-    new = entry("shop:2", 81, "pause")
-    new["Spec"]["Labels"]["traefik.http.routers.bad.rule"] = "Hots(`x`)"
+    new = version("shop:2", 81, "pause")
+    new.spec["Labels"]["traefik.http.routers.bad.rule"] = "Hots(`x`)"
     swarm = Swarm(new)
-    confirmation = Confirmation(swarm, "blue", swarm.probes(swarm), {}, {"shop_web": entry("shop:1", 80, "pause")})
+    confirmation = Confirmation(swarm, "blue", swarm.probes(swarm), {}, {"shop_web": version("shop:1", 80, "pause")})
     assert "has its former Traefik labels again" in confirmation._undo("shop_web", Problem("bad", ""), kind).what
-    assert swarm.current["Spec"]["Labels"] == entry("shop:2", port)["Spec"]["Labels"]
+    assert swarm.current.spec["Labels"] == version("shop:2", port).spec["Labels"]
 
 
 @pytest.mark.parametrize(("lag", "is_served"), [(2, True), (1000, False)])
 def test_a_failed_release_waits_a_while_until_the_proxy_has_read_the_former_labels(monkeypatch, lag, is_served):
-    old, new, answers, pauses = entry("shop:1"), entry("shop:1", 81), [], []
+    old, new, answers, pauses = version("shop:1"), version("shop:1", 81), [], []
     swarm = Swarm(new, Run(cancel=SimpleNamespace(wait=pauses.append), clock=lambda: sum(pauses)))
     fault = RouteFault("shop_web", REJECTED, "Traefik rejects the router", "")
 
     def ask_proxies(ctx, cluster, names):
-        if swarm.current["Spec"] == old["Spec"]:
+        if swarm.current.spec == old.spec:
             answers.append(len(answers) >= lag)
         return {"n1": RouteReport(faults=[] if any(answers) else [fault])}
 
     monkeypatch.setattr(confirming, "ask_proxies", ask_proxies)
-    labels = {"shop_web": new["Spec"]["Labels"]}
+    labels = {"shop_web": new.spec["Labels"]}
     problems = Confirmation(swarm, "blue", swarm.probes(swarm), labels, {"shop_web": old}).judge((), print)
     assert "has its former Traefik labels again" in problems["shop_web"].what
     assert answers[-1] == is_served
@@ -151,8 +154,8 @@ def test_a_failed_release_waits_a_while_until_the_proxy_has_read_the_former_labe
 
 @pytest.mark.parametrize(("removed", "judged", "asked"), [(0, (), []), (1, (), ["shop_web"]), (1, ["shop_web"], [])])
 def test_the_other_routes_are_judged_after_labels_have_gone(monkeypatch, removed, judged, asked):
-    swarm, gone = Swarm(entry("shop:1")), entry("auth:1")
-    gone["Spec"]["Name"] = "auth_web"
+    swarm, gone = Swarm(version("shop:1")), version("auth:1")
+    gone.spec["Name"] = "auth_web"
     monkeypatch.setattr(gate, "Probes", swarm.probes)
     monkeypatch.setattr(gate.RouteGate, "_routed_services", lambda self: [("shop", "web")])
     monkeypatch.setattr(Confirmation, "review", lambda self, *given: dict.fromkeys(self._labels))
@@ -164,7 +167,7 @@ def test_the_other_routes_are_judged_after_labels_have_gone(monkeypatch, removed
 def swarm(monkeypatch):
     """A swarm whose clock advances with each pause."""
     pauses = []
-    swarm = Swarm(entry("shop:1"), Run(cancel=SimpleNamespace(wait=pauses.append), clock=lambda: sum(pauses)))
+    swarm = Swarm(version("shop:1"), Run(cancel=SimpleNamespace(wait=pauses.append), clock=lambda: sum(pauses)))
     monkeypatch.setattr(gate, "Probes", swarm.probes)
     monkeypatch.setattr(gate.RouteGate, "_routed_services", lambda self: [("shop", "web")])
     monkeypatch.setattr(gate.RouteGate, "_names_of_other_stacks", lambda self, stack: {"auth"})
@@ -188,7 +191,7 @@ def faulty(kind, reason=""):
 def test_a_fault_that_no_rollback_cures_fails_this_update_and_the_next_until_it_ends(swarm, monkeypatch, answers, said):
     monkeypatch.setattr(confirming, "ask_proxies", lambda *given: answers)
     before, warnings = [swarm.current], []
-    web = {"deploy": {"labels": swarm.current["Spec"]["Labels"]}}
+    web = {"deploy": {"labels": swarm.current.spec["Labels"]}}
     stack = SimpleNamespace(name="shop", document={"services": {"web": web}})
 
     def review(judged, **options):
@@ -220,20 +223,21 @@ def test_no_service_is_updated_while_no_proxy_can_try_it(swarm):
     attachment = {"Network": {"Spec": {"Name": PROXY_NETWORK}}, "Addresses": ["10.0.1.5/24"]}
     route_gate = gate.RouteGate(swarm, "blue", None, print)
     route_gate._probes = SimpleNamespace(
-        serving_tasks=lambda name: [{"NetworksAttachments": [attachment]}], open_ports=lambda *given: None
+        serving_tasks=lambda name: [Task.of({"NetworksAttachments": [attachment], "Status": {"State": "running"}})],
+        open_ports=lambda *given: None,
     )
-    deploy = {"labels": swarm.current["Spec"]["Labels"], "update_config": {"order": "start-first"}}
+    deploy = {"labels": swarm.current.spec["Labels"], "update_config": {"order": "start-first"}}
     with pytest.raises(MetalError, match="a proxy can try shop_web"):
         route_gate._candidate(swarm.current, {"deploy": deploy})
 
 
 @pytest.mark.parametrize(("opens_after", "is_proved"), [(250, True), (400, False)])
 def test_a_trial_has_the_start_period_of_its_health_check_and_is_no_pass_after_it(swarm, opens_after, is_proved):
-    trial = entry("shop:2")
-    trial["Spec"]["TaskTemplate"]["ContainerSpec"]["Healthcheck"] = {"StartPeriod": 300 * 10**9}
-    swarm.service_tasks = lambda ids: [{"Status": {"State": "starting"}}]
+    trial = version("shop:2")
+    trial.spec["TaskTemplate"]["ContainerSpec"]["Healthcheck"] = {"StartPeriod": 300 * 10**9}
+    swarm.service_tasks = lambda ids: [Task.of({"Status": {"State": "starting"}})]
     probes = swarm.probes(swarm)
     probes.open_ports = lambda tasks, ports: ports if swarm.run.clock() > opens_after else set()
-    candidate = Candidate(swarm.current, {}, trial["Spec"]["Labels"], {80}, may_run_twice=True)
+    candidate = Candidate(swarm.current, {}, trial.spec["Labels"], {80}, may_run_twice=True)
     problem = Trial(swarm, "blue", probes, candidate, trial)._await_task()
     assert problem is None if is_proved else isinstance(problem, Unproved)

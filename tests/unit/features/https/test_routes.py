@@ -17,6 +17,7 @@ from metalswarm.features.https.program.swarm import wanted_domains
 from metalswarm.features.https.spec import HttpsRole
 from metalswarm.features.https.status import HttpsStatus, Routes
 from metalswarm.features.https.trial_service import with_routes
+from metalswarm.model.service import Service
 from tests.acme import listens
 from tests.unit.features.https.proxies import ADDRESSES, Swarm, own_network, serving
 from tests.waiting import wait_for
@@ -191,12 +192,12 @@ def test_a_trial_gets_the_visitors_and_keeps_the_middlewares_of_its_service(site
             "traefik.http.middlewares.login.basicauth.users": "ann:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=",
         }
 
-    trial = with_routes({"Spec": {"Name": "trial", "Labels": {"metalswarm.trial": "shop"}}}, labels(OPEN))
+    trial = with_routes(Service("trial", {"Name": "trial", "Labels": {"metalswarm.trial": "shop"}}), labels(OPEN))
     before = site.swarm.services
     site.swarm.services = [
         *(entry for entry in before if entry["ID"] != "shop_borrower"),
         {"ID": "shop", "Spec": {"Name": "shop", "Labels": labels(NOBODY)}},
-        {"ID": "trial", "Spec": trial},
+        {"ID": "trial", "Spec": trial.spec},
     ]
     try:
         wait_for("Traefik has the trial's routes", lambda: not site.ask("trial").faults)
