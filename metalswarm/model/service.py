@@ -78,6 +78,9 @@ class Service:
             endpoint=part(entry, "Endpoint"),
         )
 
+    def __getitem__(self, key: str) -> Entry:
+        return {"Spec": self.spec}[key]
+
     @property
     def name(self) -> str:
         return str(self.spec["Name"])
