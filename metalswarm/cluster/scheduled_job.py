@@ -14,11 +14,7 @@ from typing import Literal
 from metalswarm.cluster.cron import Cron
 from metalswarm.cluster.timer_records import content_of, records_in
 from metalswarm.model.entries import Entry, unix_time
-from metalswarm.model.labels import SCHEDULE_LABEL as SCHEDULE_LABEL
-from metalswarm.model.labels import TIMEOUT_LABEL as TIMEOUT_LABEL
-from metalswarm.model.node import Node
 from metalswarm.model.service import Service
-from metalswarm.model.service import seconds_in as seconds_in
 from metalswarm.model.snapshot import Snapshot
 from metalswarm.model.task import Task
 
@@ -216,8 +212,3 @@ def scheduled_jobs(configs: Sequence[Entry], swarm: Snapshot) -> list[Job]:
     """Return the scheduled jobs. Read the configs first, so that no record is newer than a task."""
     records, scheduled = records_in(configs), (service for service in swarm.services if service.schedule)
     return [Job(service, records.get(f"{RECORD_PREFIX}{service.id}"), swarm) for service in scheduled]
-
-
-def jobs_in(configs: list[Entry], services: list[Entry], tasks: list[Entry], nodes: list[Entry]) -> list[Job]:
-    swarm = Snapshot([*map(Service.of, services)], [*map(Task.of, tasks)], [*map(Node.of, nodes)])
-    return scheduled_jobs(configs, swarm)

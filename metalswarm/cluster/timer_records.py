@@ -10,7 +10,6 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from metalswarm.model.entries import Entry
-from metalswarm.model.task import ENDED as ENDED
 
 RECORD_LABEL = "metalswarm.record"
 NOTIFY_RECORD = "metalswarm-notify"

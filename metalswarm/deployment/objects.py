@@ -8,8 +8,6 @@ from typing import Any
 
 from metalswarm.model.entries import Entry
 from metalswarm.model.labels import DEFINITION
-from metalswarm.model.service import Service
-from metalswarm.model.volume import Mount
 
 # The engine adds this option to every overlay network.
 _VXLAN_IDS = "com.docker.network.driver.overlay.vxlanid_list"
@@ -19,19 +17,11 @@ def id_of(entry: Entry) -> str:
     return str(entry.get("ID") or entry["Id"])
 
 
-def name_of(entry: Entry | Service) -> str:
-    if isinstance(entry, Service):
-        return entry.name
+def name_of(entry: Entry) -> str:
     return str((entry.get("Spec") or entry)["Name"])
 
 
-def mounts_of(entry: Entry) -> list[Mount]:
-    return Service.of(entry).mounts
-
-
-def labels_of(entry: Entry | Service) -> Mapping[str, str]:
-    if isinstance(entry, Service):
-        return entry.labels
+def labels_of(entry: Entry) -> Mapping[str, str]:
     return (entry.get("Spec") or entry).get("Labels") or {}
 
 

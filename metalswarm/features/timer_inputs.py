@@ -4,7 +4,6 @@ from collections.abc import Collection, Mapping
 from dataclasses import replace
 from typing import Any
 
-from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
 from metalswarm.compose.digest import digest_with
 from metalswarm.compose.source import Source
 from metalswarm.compose.syntax.document import entries, read_document
@@ -14,6 +13,7 @@ from metalswarm.features.https.plan import FEATURE as HTTPS
 from metalswarm.features.notify.plan import FEATURE as NOTIFY
 from metalswarm.features.notify.spec import read_urls
 from metalswarm.features.schedules.plan import FEATURE as SCHEDULES
+from metalswarm.model.labels import SCHEDULE_LABEL
 from metalswarm.settings.codec import encode
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import Fleet

@@ -78,9 +78,6 @@ class Service:
             endpoint=part(entry, "Endpoint"),
         )
 
-    def __getitem__(self, key: str) -> Entry:
-        return {"Spec": self.spec}[key]
-
     @property
     def name(self) -> str:
         return str(self.spec["Name"])

@@ -6,7 +6,7 @@ from enum import StrEnum
 from metalswarm.advice import on_host, restart_docker
 from metalswarm.cluster.quorum import may_remove
 from metalswarm.cluster.verdict import Keep, Refuse, Wait
-from metalswarm.model.node import Role as Role
+from metalswarm.model.node import Role
 
 # An engine that is in error for longer than this does not recover. Before that it restarts its swarm node itself, first
 # after 0.2 s, then with doubled delays (moby, daemon/cluster/noderunner.go).

@@ -7,8 +7,6 @@ from typing import Protocol
 
 from metalswarm.errors import PlanRefused
 from metalswarm.model.labels import DRAINED_LABEL, HOST_LABEL, KEYS_LABEL
-from metalswarm.model.labels import NAMESPACE as NAMESPACE
-from metalswarm.model.labels import OWNER_LABEL as OWNER_LABEL
 from metalswarm.model.node import Role
 from metalswarm.settings.access import Access
 from metalswarm.settings.codec import LOCAL

@@ -9,8 +9,7 @@ from cryptography.x509.oid import NameOID
 
 from metalswarm.docker.api import DockerApi
 from metalswarm.docker.config import swarm_state
-from metalswarm.model.node import Node as Node
-from metalswarm.model.node import Role
+from metalswarm.model.node import Node, Role
 from metalswarm.settings.sections.swarm import SwarmSpec
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.plan import LocalState

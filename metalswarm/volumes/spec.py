@@ -6,7 +6,6 @@ from dataclasses import dataclass, field
 from metalswarm.compose.services.volumes import Consumer
 from metalswarm.model.constraints import read_constraint
 from metalswarm.model.node import Node
-from metalswarm.model.volume import Binding as Binding
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,7 @@
 """The wrapper of runc on the hosts."""
 
-from metalswarm.deployment.objects import mounts_of
 from metalswarm.features.one_writer.plan import PATH
+from metalswarm.model.service import Service
 from tests.simulator.hosts import DATA
 
 
@@ -11,6 +11,6 @@ def must_wait(host, service, task):
         (one.service, one.slot) != (service, task.slot) for one in host.containers.values()
     ):
         return False
-    mounts = mounts_of({"Spec": {"TaskTemplate": task.template}})
+    mounts = Service("", {"TaskTemplate": task.template}).mounts
     written = (host.volumes.get(one.source, {}).get(DATA) for one in mounts if not (one.read_only or one.is_shared))
     return any(directory and directory.marker for directory in written)

@@ -147,8 +147,6 @@ _REMEMBERED = {
         now.simulation.files["inventory.yaml"],
         root,
     ),
-    "swarm.tasks.listing.service_of": id,
-    "volumes.records.observe.consumer_of": _by_identity,
 }
 
 

@@ -29,13 +29,13 @@ from metalswarm.host.facts import Facts, observe_facts
 from metalswarm.host.marker import Marker, read_marker
 from metalswarm.host.package_managers import packages_of
 from metalswarm.host.service import UNIT_FOLDER
+from metalswarm.model.node import Node, Role
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.access import Access
 from metalswarm.ssh.session import Ssh
 from metalswarm.stackengine.api import BINARY, CONFIG, parse_arguments
-from metalswarm.swarm.plan import LocalState, Role
-from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
-from metalswarm.swarm.state import Node, SwarmState, observe_local, observe_view
+from metalswarm.swarm.plan import LocalState
+from metalswarm.swarm.state import SwarmState, observe_local, observe_view
 from metalswarm.volumes.backups.backup_paths import SCRIPT as BACKUP_SCRIPT
 from metalswarm.wait import LOOK_SECONDS
 
@@ -303,8 +303,7 @@ def observe_swarm(ctx: Context, manager: Access) -> ClusterState:
             )
         swarm = SwarmState.of(api.swarm())
         view = observe_view(api)
-        labels = [service["Spec"].get("Labels") or {} for service in api.services()]
-    stacks = {each[NAMESPACE] for each in labels if each.get(OWNER_LABEL) == ctx.fleet.owner and NAMESPACE in each}
+        stacks = {service.stack for service in api.services() if service.stack and service.owner == ctx.fleet.owner}
     ordered = sorted(view.nodes, key=lambda node: (node.role is not Role.MANAGER, node.name))
     nodes = {node.id: node for node in ordered}
     (own,) = (node for node in ordered if node.id == local.node)

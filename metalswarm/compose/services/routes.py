@@ -6,8 +6,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from metalswarm.compose.services.traefik_labels import Definition, definitions_in, hosts_in
-from metalswarm.model.labels import CERTIFICATES as CERTIFICATES
-from metalswarm.model.labels import DOMAIN as DOMAIN
+from metalswarm.model.labels import CERTIFICATES, DOMAIN
 
 if TYPE_CHECKING:
     from metalswarm.compose.source import Source

@@ -1,7 +1,6 @@
 """The values of a host that placement constraints can ask for."""
 
 from metalswarm.model.constraints import NODE_LABELS
-from metalswarm.model.constraints import read_constraint as read_constraint
 from metalswarm.model.labels import HOST_LABEL
 from metalswarm.settings.spec import HostSpec
 

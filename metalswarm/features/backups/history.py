@@ -18,6 +18,7 @@ from metalswarm.features.backups.roles import is_in_service
 from metalswarm.features.backups.staging import passwords_of, seeds_of, staged
 from metalswarm.host.script import HostScript
 from metalswarm.locks import cluster_lock
+from metalswarm.model.volume import Binding
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.access import Access
 from metalswarm.settings.sections.volume_backups import BackupRole
@@ -28,7 +29,6 @@ from metalswarm.volumes.backups.backup_paths import FOLDER, REPOSITORY, STATE
 from metalswarm.volumes.backups.repositories import BACKUP, list_repositories, run_job
 from metalswarm.volumes.decisions.snapshots import Catalog, Snapshot, read_snapshots
 from metalswarm.volumes.records.observe import read_bindings
-from metalswarm.volumes.spec import Binding
 from metalswarm.volumes.stock.copies import off_limits
 
 CONFIG = f"{REPOSITORY}/config"

@@ -7,8 +7,9 @@ from itertools import groupby
 
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.previews.changes import Plans
-from metalswarm.compose.syntax.constraints import facts_of, read_constraint
+from metalswarm.compose.syntax.constraints import facts_of
 from metalswarm.features.firewall.spec import NAME, FirewallSpec
+from metalswarm.model.constraints import read_constraint
 from metalswarm.settings.codec import decode
 from metalswarm.settings.spec import Fleet
 

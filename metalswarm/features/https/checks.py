@@ -6,8 +6,6 @@ from itertools import permutations
 
 from metalswarm.compose.checked import CheckedCluster, CheckedService
 from metalswarm.compose.services.routes import (
-    CERTIFICATES,
-    DOMAIN,
     NETWORK,
     is_domain,
     is_routed,
@@ -27,6 +25,7 @@ from metalswarm.features.https.program.settings import CHALLENGE_PORT, is_in_zon
 from metalswarm.features.https.proxy_checks import check_proxy
 from metalswarm.features.https.router_checks import certificates_of, check_routers
 from metalswarm.features.https.trusted_ranges import check_trusted_ranges
+from metalswarm.model.labels import CERTIFICATES, DOMAIN
 from metalswarm.settings.sections.https import LETS_ENCRYPT, HttpsSpec
 
 _LABELS = ("deploy", "labels")
@@ -141,7 +140,7 @@ def _check_reachable(service: CheckedService) -> None:
         service.refuse(
             ("networks",), "has the host's network, so it cannot join the proxy's network", "overlay networks"
         )
-    if service.mode.endswith("-job") or is_scheduled(service.settings):
+    if service.declared.is_job or is_scheduled(service.settings):
         service.refuse(_LABELS, "sends requests to a job", "a domain on a service that keeps running")
     if DOMAIN not in labels and not any(re.search(r"\.loadbalancer\.server\.(port|url)$", key) for key in labels):
         allowed = f"traefik.http.services.{stack.name}-{service.name}.loadbalancer.server.port, or {DOMAIN}"

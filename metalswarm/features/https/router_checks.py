@@ -7,10 +7,11 @@ import re
 from collections.abc import Collection, Iterator, Sequence
 
 from metalswarm.compose.checked import CheckedService
-from metalswarm.compose.services.routes import CERTIFICATES, domains_of, is_wildcard, service_labels, split_list
+from metalswarm.compose.services.routes import domains_of, is_wildcard, service_labels, split_list
 from metalswarm.compose.services.traefik_labels import Definition, definitions_in, without_values
 from metalswarm.compose.syntax.names import WARNING
 from metalswarm.features.https.program.plan import wildcard_for
+from metalswarm.model.labels import CERTIFICATES
 from metalswarm.settings.sections.https import HttpsSpec
 
 _SEVERAL_VALUES = re.compile(r"\b(Host|HostRegexp|HostSNI|Path|PathPrefix|Method|ClientIP)\s*\(\s*``\s*,\s*``", re.I)

@@ -8,7 +8,6 @@ from typing import Any
 
 from metalswarm.advice import Problem, on_host
 from metalswarm.context import Context
-from metalswarm.deployment.objects import labels_of, name_of
 from metalswarm.errors import ClusterError, HostError
 from metalswarm.features.https.containers import general_cure
 from metalswarm.features.https.files import COMMAND
@@ -237,7 +236,7 @@ def _running_labels(ctx: Context, cluster: ClusterSpec) -> dict[str, Mapping[str
     """Return the labels of the routed services. A swarm that does not list them has a finding of its own."""
     with suppress(ClusterError, HostError), ReachableManagers(ctx, cluster.id).open(None) as found:
         services = found[0].services() if found else ()
-        return {name_of(entry): labels_of(entry) for entry in services if is_enabled(labels_of(entry))}
+        return {service.name: service.labels for service in services if is_enabled(service.labels)}
     return {}
 
 

@@ -3,9 +3,10 @@
 from collections.abc import Iterator
 
 from metalswarm.cluster.cron import Cron
-from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL, TIMEOUT_LABEL, seconds_in
 from metalswarm.compose.checked import CheckedCluster, CheckedService
 from metalswarm.compose.services.schedules import AWAITED_JOB, is_scheduled
+from metalswarm.model.labels import SCHEDULE_LABEL, TIMEOUT_LABEL
+from metalswarm.model.service import seconds_in
 
 _PATH = ("deploy", "labels", SCHEDULE_LABEL)
 _FORMS = 'a cron expression like "0 3 * * *", "@hourly" or "CRON_TZ=Europe/Berlin 30 6 * * mon-fri"'
@@ -28,7 +29,7 @@ def _check_time_limit(service: CheckedService) -> None:
         service.refuse(path[1:], "is a label of the container", "the same label under `deploy.labels`")
     if limit is None:
         return
-    if not (service.mode.endswith("-job") or is_scheduled(service.settings)):
+    if not (service.declared.is_job or is_scheduled(service.settings)):
         service.refuse(path, "limits only jobs", f"the label in a job, or beside {SCHEDULE_LABEL}")
     elif not seconds_in(str(limit)):
         service.refuse(path, "is no duration", 'a time like "90s", "10m" or "1h30m"', value=limit)

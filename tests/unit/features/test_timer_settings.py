@@ -3,7 +3,6 @@
 import pytest
 import yaml
 
-from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
 from metalswarm.commands.status.prometheus import format_metrics
 from metalswarm.commands.status.report import FleetStatus
 from metalswarm.compose.translating.translation import translate
@@ -11,6 +10,7 @@ from metalswarm.errors import SettingsError
 from metalswarm.features.notify.status import NotifyStatus
 from metalswarm.features.schedules.status import ClusterJobs, JobStatus
 from metalswarm.features.timer_inputs import has_schedules, with_timers
+from metalswarm.model.labels import SCHEDULE_LABEL
 from metalswarm.settings.secrets.credentials import Credentials, secret_names
 from tests.lab.scenario import patched
 from tests.unit.compose.test_changes import lines, prepared

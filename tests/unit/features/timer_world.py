@@ -15,10 +15,14 @@ from socketserver import UnixStreamServer
 
 import pytest
 
-from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL, jobs_in
-from metalswarm.cluster.timer_records import ENDED
+from metalswarm.cluster.scheduled_job import scheduled_jobs
 from metalswarm.features.timers.engine import Engine
 from metalswarm.host.python_program import pack
+from metalswarm.model.labels import SCHEDULE_LABEL
+from metalswarm.model.node import Node
+from metalswarm.model.service import Service
+from metalswarm.model.snapshot import Snapshot
+from metalswarm.model.task import ENDED, Task
 from tests.host_python import HOST_PYTHON
 
 MIDNIGHT = int(datetime(2026, 1, 1, tzinfo=UTC).timestamp())
@@ -48,7 +52,9 @@ class World:
     @property
     def job(self):
         lists = ([*self.configs.values()], [*self.services.values()], self.tasks, [*self.nodes.values()])
-        return jobs_in(*json.loads(json.dumps(lists)))[0]
+        configs, services, tasks, nodes = json.loads(json.dumps(lists))
+        swarm = Snapshot([*map(Service.of, services)], [*map(Task.of, tasks)], [*map(Node.of, nodes)])
+        return scheduled_jobs(configs, swarm)[0]
 
     def write(self, path, text):
         file = self.root / path.lstrip("/")
