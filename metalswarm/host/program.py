@@ -48,8 +48,6 @@ class HostProgram:
         """`files`, and the files of `python`."""
         return {**(self.python.files_in(self.directory) if self.python else {}), **self.files}
 
-    sources = contents
-
     @cached_property
     def revision(self) -> str:
         return revision_of(*self.contents.values(), *self.units.values())

@@ -5,12 +5,13 @@ from typing import Any
 
 from metalswarm.advice import Problem, on_host
 from metalswarm.cluster.scheduled_job import Job
+from metalswarm.cluster.verdict import describe_differences
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError
-from metalswarm.features.schedules.plan import PROGRAM
+from metalswarm.features.schedules.plan import FEATURE, PROGRAM
 from metalswarm.features.status import ClusterView, FeatureStatus
-from metalswarm.features.timers.host import check_timers, read_timer
-from metalswarm.features.timers.plan import TimerState
+from metalswarm.features.timers.host import check_timers
+from metalswarm.host.installation import observe_program
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.managers import open_manager
 from metalswarm.swarm.supervision.scheduled import read_jobs
@@ -103,7 +104,6 @@ def observe(ctx: Context, view: ClusterView) -> ClusterJobs | None:
 
 
 def _check_timer(ssh: Ssh) -> Problem | None:
-    state = read_timer(ssh, PROGRAM.units, PROGRAM.sources)
-    if state is TimerState.RUNNING:
-        return None
-    return Problem(f"{ssh.access.host}: the timer for scheduled jobs {state}", "run `pulumi up --refresh`")
+    if differences := FEATURE.plan(True, observe_program(ssh, PROGRAM)).differences:
+        return Problem(f"{ssh.access.host}: {describe_differences(differences)}", "run `pulumi up --refresh`")
+    return None

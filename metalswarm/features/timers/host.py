@@ -1,13 +1,12 @@
 """A timer and its program on a host."""
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 
 from metalswarm.advice import Problem, on_host
 from metalswarm.context import Context
 from metalswarm.errors import HostError
 from metalswarm.features.demotion import postpone_until_demotion
 from metalswarm.features.program_host import ProgramOnHost
-from metalswarm.features.timers.plan import TimerState
 from metalswarm.host.connection import connect_quietly
 from metalswarm.host.installation import observe_program
 from metalswarm.host.program import HostProgram
@@ -34,12 +33,6 @@ class TimerOnHost[Spec](ProgramOnHost[Spec]):
 
     def _change_timer(self) -> None:
         super().apply()
-
-
-def read_timer(ssh: Ssh, units: Mapping[str, str], files: Mapping[str, bytes | str]) -> TimerState:
-    timers = tuple(name for name in units if name.endswith(".timer"))
-    state = observe_program(ssh, HostProgram(files=files, units=units, running=timers))
-    return TimerState.RUNNING if state.exists and not state.faults else TimerState.FAULTY
 
 
 def check_timers(
