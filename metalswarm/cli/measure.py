@@ -22,10 +22,11 @@ def measure(
 
     Loads each host for some seconds. Each host sends 1 GB to the next one, to TCP port 5201.
     """
-    from metalswarm.host.measure import MEASURES, keep_speeds, kept_speeds, measure_hosts
+    from metalswarm.host.measure import MEASURES, measure_hosts
     from metalswarm.project.pulumi_cli import project_folder
     from metalswarm.project.stack import Stack, open_context, open_stack
     from metalswarm.settings.validate import known_names
+    from metalswarm.stored.speeds import exchange_speeds
 
     run = begin_run()
     fleet, credentials = open_stack(stack)
@@ -33,9 +34,7 @@ def measure(
     names = known_names("HOST", hosts, ready, "host in a pool")
     with open_context(fleet, credentials, run, Stack(stack)) as ctx:
         found = measure_hosts(ctx, names)
-    path = fleet.data(project_folder()).records / "speeds.json"
-    before = kept_speeds(path)
-    keep_speeds(path, found)
+    before = exchange_speeds(fleet.data(project_folder()), found)
     _print(found, before, MEASURES)
 
 

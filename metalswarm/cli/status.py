@@ -130,8 +130,8 @@ def _with_unfinished(stacks: Sequence[StackStatus], last: LastUpdate) -> Iterato
     from metalswarm.compose.stacks import stack_names
 
     clusters = last.fleet.clusters.values()
-    unfinished = {one.name: unfinished_stacks(last.state.export, one.id, stack_names(one)) for one in clusters}
-    stopped = {one.name: stopped_stacks(last.state.export, one.id) for one in clusters}
+    unfinished = {one.name: unfinished_stacks(last.state, one.id, stack_names(one)) for one in clusters}
+    stopped = {one.name: stopped_stacks(last.state, one.id) for one in clusters}
     for stack in stacks:
         is_unfinished = stack.name in unfinished.get(stack.cluster, ())
         yield replace(stack, unfinished=is_unfinished, stopped=stack.name in stopped.get(stack.cluster, ()))

@@ -88,8 +88,6 @@ class Record:
         :param killed: properties in the journal of a killed update, which the state lacks.
         """
         plans, stacks, failed = plans_in(outputs), outputs.get("stacks") or {}, bool(outputs.get(BEGUN))
-        # Releases up to 0.4 did not store which stacks had failed.
-        unfinished = outputs.get("unfinished", stacks if failed else ())
         record = cls(
             stacks=stacks,
             plans=plans,
@@ -98,7 +96,7 @@ class Record:
             deployed=outputs.get("deployed") or {},
             refreshed=outputs.get("services") or {},
             leftovers=frozenset(outputs.get("leftovers") or ()),
-            unfinished={name: _images(plans.get(name, {})) for name in unfinished},
+            unfinished={name: _images(plans.get(name, {})) for name in outputs.get("unfinished", ())},
             tried=frozenset([*outputs.get("tried", ()), *services_in(plans)]) if failed else None,
             has_tokens=bool(outputs.get("has_tokens") or with_consul_in(plans)),
             image_volumes=outputs.get("image_volumes"),

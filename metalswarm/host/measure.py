@@ -1,13 +1,10 @@
 """Speed of a host in what tuning profiles change: processor, network, and logs of containers."""
 
-import json
 from collections.abc import Mapping, Sequence
-from pathlib import Path
 
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault
 from metalswarm.host.connection import connect
-from metalswarm.paths import path_exists
 from metalswarm.ssh.session import Ssh
 
 MEASURES: Mapping[str, str] = {"CPU": "MB/s", "network": "Mb/s", "container log": "lines/s"}
@@ -82,17 +79,6 @@ def measure_hosts(ctx: Context, hosts: Sequence[str]) -> dict[str, dict[str, int
             speeds["container log"] = _number(ssh, _LOG)
         found[host] = speeds
     return found
-
-
-def kept_speeds(path: Path) -> dict[str, dict[str, int]]:
-    """Read the result of the last measurement; empty without one."""
-    return dict(json.loads(path.read_text(encoding="utf-8"))) if path_exists(path) else {}
-
-
-def keep_speeds(path: Path, speeds: Mapping[str, Mapping[str, int]]) -> None:
-    """Replace the kept speeds of the measured hosts."""
-    path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_text(json.dumps({**kept_speeds(path), **speeds}, indent=1) + "\n", encoding="utf-8")
 
 
 def _address(ctx: Context, receiver: str, sender: str) -> str:

@@ -78,7 +78,7 @@ class Stack:
 
     def unencrypted(self) -> set[str]:
         """Return the ids of the clusters that run without a private network."""
-        return unencrypted_clusters(members_in(self.state().export))
+        return unencrypted_clusters(members_in(self.state()))
 
     def history(self) -> list[dict[str, Any]]:
         """Return the last 100 operations on the stack, the newest first."""
@@ -158,7 +158,7 @@ def open_last_update(stack: str | None = None) -> LastUpdate:
     if is_locked(data.lock):
         note = "an update is running, so hosts and services are compared with the configuration files"
         return LastUpdate(files, credentials, note, updating=True, installing=installing, state=state)
-    fleet, note = compared_fleet(files, state.export)
+    fleet, note = compared_fleet(files, state)
     changes = read_journal(data).values()
     erased = find_erased(files, changes, records)
     killed = sorted({change.host for change in changes if change.host} - erased.keys(), key=natural)
@@ -166,7 +166,7 @@ def open_last_update(stack: str | None = None) -> LastUpdate:
         fleet,
         credentials,
         note,
-        deployed_services(state.export),
+        deployed_services(state),
         installing=installing,
         name=found.name,
         killed=tuple(killed),
@@ -259,7 +259,7 @@ def open_context(
         # An unreadable state must raise its error again, because an unknown GUID is no permission.
         known_guid=lambda host: (state if state.resources else stack.state()).bmc_guid(host),
         revoked_keys=lambda: state.revoked_keys,
-        saved_members=cache(lambda: members_in(state.export)),
+        saved_members=cache(lambda: members_in(state)),
         complete_advice=partial(with_renewal, fleet=fleet, used=used),
     )
 

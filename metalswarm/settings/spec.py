@@ -264,9 +264,9 @@ class ClusterSpec:
         in_files = (secret for stack in self.stacks.values() for secret in stack.secrets.values())
         portainer = self.manager.portainer
         its_own = (portainer.password, self.manager.key) if portainer else ()
-        # Others are external, or have a file. The state of an older version has a list.
+        # Others are external, or have a file.
         declared = self.workloads.get("secrets", {})
-        of_workloads = (name for name in declared if isinstance(declared, list) or not declared[name])
+        of_workloads = (name for name in declared if not declared[name])
         keys = (own.key for own in self.https.certificates) if self.https else ()
         dns = self.https.dns.credentials if self.https and self.https.dns else ""
         return frozenset(filter(None, (*of_workloads, *in_files, *its_own, *keys, dns)))

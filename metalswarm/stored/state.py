@@ -26,8 +26,7 @@ class State:
     """
 
     def __init__(self, export: Mapping[str, Any] | None = None) -> None:
-        self.export = export or {}
-        self._entries: list[Mapping[str, Any]] = (self.export.get("deployment") or {}).get("resources") or []
+        self._entries: list[Mapping[str, Any]] = ((export or {}).get("deployment") or {}).get("resources") or []
         for plan in self._entries_of(PLAN):
             refuse_newer_format("the stack's state", plan_format(plan.get("inputs") or {}))
 

@@ -26,7 +26,6 @@ from metalswarm.settings.problems import Problems
 from metalswarm.settings.reading.parse import read_intent
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import Fleet
-from metalswarm.stored.state import State
 from metalswarm.volumes.inspecting.listing import Listing
 from tests.simulator import wiring
 from tests.simulator.clock import Killed
@@ -40,7 +39,6 @@ from tests.simulator.world import World
 SECRETS = {"metalswarm:seed": "QUJD" * 10 + "QUI="}
 _DATA = Path(".metalswarm")
 _program = wiring.remembered(program, wiring.with_stacks)
-wiring._Stack.state = lambda _: State(wiring.now.simulation.engine.export())
 
 
 def database(*constraints: str) -> dict[str, Any]:

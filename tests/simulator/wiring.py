@@ -28,6 +28,7 @@ from metalswarm.host.spec import ReadyResult, ReadyStatus
 from metalswarm.machine.fencing import reach_leaver
 from metalswarm.pki.authority import Authority
 from metalswarm.settings.secrets.credentials import Credentials
+from metalswarm.stored.state import State
 from metalswarm.swarm.tasks.task_errors import TaskErrors
 from metalswarm.volumes.stock.transfer import Transfer
 from metalswarm.wait import Pending, Run, wait_until
@@ -104,8 +105,8 @@ class _Stack:
     def __init__(self, name: str | None = None) -> None:
         self.folder = Path.cwd()
 
-    def state(self) -> dict[str, Any]:
-        return now.simulation.engine.export()
+    def state(self) -> State:
+        return State(now.simulation.engine.export())
 
 
 def remembered(function: Callable[..., Any], key: Callable[..., Any]) -> Callable[..., Any]:

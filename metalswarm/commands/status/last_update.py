@@ -5,11 +5,11 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from metalswarm.cluster.diff import BEGUN
 from metalswarm.deployment.record import stack_of
 from metalswarm.settings.codec import plain_values
 from metalswarm.settings.spec import Fleet, HostFacts, HostSpec
 from metalswarm.settings.validate import natural
+from metalswarm.stored.resource import StoredResource
 from metalswarm.stored.state import State
 
 # A changed role of a host is a difference of the host.
@@ -17,23 +17,12 @@ _MEMBERS = ("managers", "workers", "consul_servers", "container_managers")
 _STACKS = ("stacks", "workloads", "safe_updates")
 
 
-def applied_fleet(state: Mapping[str, Any]) -> Fleet | None:
-    """Return the settings of the last update; None without one."""
-    return State(state).fleet
-
-
-def saved_host_keys(state: Mapping[str, Any]) -> dict[str, str]:
-    """Return the SSH host key that the last update found on each host."""
-    return State(state).host_keys
-
-
-def compared_fleet(files: Fleet, state: Mapping[str, Any]) -> tuple[Fleet, str]:
+def compared_fleet(files: Fleet, state: State) -> tuple[Fleet, str]:
     """Return the settings to compare the hosts with, and a line for the operator; empty if nothing has changed.
 
     :param files: settings from the files.
-    :param state: output of `pulumi stack export`.
     """
-    fleet = applied_fleet(state)
+    fleet = state.fleet
     if fleet is None:
         return files, "this stack has no update yet, so the hosts are compared with the configuration files"
     changed = list(_differences(plain_values(fleet), plain_values(files)))
@@ -72,16 +61,14 @@ class DeployedService:
     replicas: int | None = None
 
 
-def deployed_services(state: Mapping[str, Any]) -> dict[str, dict[str, DeployedService]]:
+def deployed_services(state: State) -> dict[str, dict[str, DeployedService]]:
     """Return the services that the last update has deployed, by cluster id and name.
 
     Docker stacks that it has not finished are left out.
-
-    :param state: as in :func:`compared_fleet`.
     """
     clusters = {}
-    for stacks in _resources(state, "DockerStacks"):
-        cluster, outputs = stacks["inputs"]["cluster"], stacks.get("outputs") or {}
+    for stacks in state.of_kind("DockerStacks"):
+        cluster, outputs = stacks.inputs["cluster"], stacks.outputs
         if "deployed" in outputs and (
             services := _deployed(stacks, unfinished_stacks(state, cluster, outputs["stacks"]))
         ):
@@ -89,24 +76,19 @@ def deployed_services(state: Mapping[str, Any]) -> dict[str, dict[str, DeployedS
     return clusters
 
 
-def unfinished_stacks(state: Mapping[str, Any], cluster: str, names: Collection[str]) -> set[str]:
+def unfinished_stacks(state: State, cluster: str, names: Collection[str]) -> set[str]:
     """Return those of a cluster's Docker stacks that the last update has not deployed, or has yet to remove.
 
-    :param state: as in :func:`compared_fleet`.
     :param cluster: its id.
     """
-    plan = next(_resources(state, "FleetPlan"), None)
-    planned = plan["inputs"].get("stacks", {}).get(cluster, {}) if plan else {}
+    planned = state.plan_inputs.get("stacks", {}).get(cluster, {})
     outputs = _outputs_of_stacks(state, cluster)
     done = (outputs.get("stacks") or {}) if "deployed" in outputs else {}
-    found = {name for name in names if name not in done or done[name] != planned.get(name, done[name])}
-    unremoved = set(done).difference(names)
-    if "unfinished" in outputs:
-        return unremoved | found | {*outputs["unfinished"]}
-    return unremoved | (found or {*(names if outputs.get(BEGUN) else ())})
+    undeployed = {name for name in names if name not in done or done[name] != planned.get(name, done[name])}
+    return undeployed | set(done).difference(names) | set(outputs.get("unfinished", ()))
 
 
-def stopped_stacks(state: Mapping[str, Any], cluster: str) -> set[str]:
+def stopped_stacks(state: State, cluster: str) -> set[str]:
     """Return the Docker stacks whose last release has failed because of its version.
 
     :param cluster: its id.
@@ -114,26 +96,20 @@ def stopped_stacks(state: Mapping[str, Any], cluster: str) -> set[str]:
     return set(_outputs_of_stacks(state, cluster).get("stopped") or ())
 
 
-def _outputs_of_stacks(state: Mapping[str, Any], cluster: str) -> Mapping[str, Any]:
-    stored = (stacks.get("outputs") or {} for stacks in _resources(state, "DockerStacks") if not stacks.get("delete"))
-    return next((outputs for outputs in stored if outputs.get("cluster") == cluster), {})
+def _outputs_of_stacks(state: State, cluster: str) -> Mapping[str, Any]:
+    return next((outputs for outputs in state.outputs("DockerStacks") if outputs.get("cluster") == cluster), {})
 
 
-def _deployed(stacks: Mapping[str, Any], unfinished: Collection[str]) -> dict[str, DeployedService]:
+def _deployed(stacks: StoredResource, unfinished: Collection[str]) -> dict[str, DeployedService]:
     # An update without the `docker` command on its machine knows only the files.
-    plans = json.loads(stacks["inputs"].get("plan") or "{}").values()
+    plans = json.loads(stacks.inputs.get("plan") or "{}").values()
     planned = {name: service for plan in plans for name, service in plan.get("services", {}).items()}
     replicas = {name: int(count) for name, one in planned.items() if (count := one.get("deploy.replicas"))}
     return {
         name: DeployedService(digest, replicas.get(name))
-        for name, digest in stacks["outputs"]["deployed"].items()
-        if stack_of(name, stacks["outputs"]["stacks"]) not in unfinished
+        for name, digest in stacks.outputs["deployed"].items()
+        if stack_of(name, stacks.outputs["stacks"]) not in unfinished
     }
-
-
-def _resources(state: Mapping[str, Any], kind: str) -> Iterator[Mapping[str, Any]]:
-    resources = (state.get("deployment") or {}).get("resources") or []
-    return (one for one in resources if one["type"].endswith(f":{kind}"))
 
 
 def _differences(last: Mapping[str, Any], now: Mapping[str, Any]) -> Iterator[str]:

@@ -167,7 +167,6 @@ def what_took_longest(operation: Operation) -> tuple[str, float]:
     ends = [at for at, _ in operation.progress[1:]] + [operation.ended or operation.began]
     waits: dict[str, float] = {}
     for (at, line), end in zip(operation.progress, ends, strict=False):
-        # Logs of release 0.2 have the colon.
-        if found := re.match(r"(?:stack \S+: )?(?:\S+: )?waiting(?::| until| for) ([^(]+) \(", line):
+        if found := re.match(r"(?:stack \S+: )?(?:\S+: )?waiting (?:until|for) ([^(]+) \(", line):
             waits[found[1]] = waits.get(found[1], 0) + end - at
     return max(waits.items(), key=lambda wait: wait[1], default=("", 0.0))

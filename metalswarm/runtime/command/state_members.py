@@ -3,16 +3,16 @@
 import json
 
 from metalswarm.features.contract import Member
-from metalswarm.features.saved_members import member_resources, members_in, unencrypted_clusters
+from metalswarm.features.saved_members import member_properties, members_in, unencrypted_clusters
 from metalswarm.runtime.command import cli_process, saved_state
 
 
 def read_members(owner: str) -> dict[str, Member]:
     """:raises SettingsError: the state cannot be read."""
     state = saved_state.load_state(owner)
-    if '"ciphertext"' in json.dumps(member_resources(state.export)):
+    if '"ciphertext"' in json.dumps(member_properties(state)):
         state = saved_state.load_revealed_state(owner)
-    return members_in(state.export)
+    return members_in(state)
 
 
 def read_unencrypted(owner: str) -> set[str]:

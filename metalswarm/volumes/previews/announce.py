@@ -162,8 +162,6 @@ def describe_binding(outputs: Mapping[str, Any], plans: Plans) -> Iterator[Line]
     :param outputs: of `DockerStacks`.
     """
     unsettled = outputs.get("unsettled") or {}
-    if not isinstance(unsettled, Mapping):  # release 0.3 stored only the names
-        unsettled = {name: f"volume {name} is bound to its current copy again" for name in unsettled}
     yield from map(Line, unsettled.values())
     has_volumes = any(one.is_bindable for one in consumers_of(plans)) or any(
         one.get("mounts") for one in plans.values()

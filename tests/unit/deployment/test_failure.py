@@ -5,12 +5,14 @@ import pytest
 from metalswarm.compose.source import Source
 from metalswarm.deployment.failure import advise_on_refusal
 from metalswarm.deployment.record import Record
+from metalswarm.stored.migrations.resources import migrate_properties
 
 STACKS = {"shop": "1", "wiki": "1"}
 
 
 def test_a_failed_update_of_release_0_4_repeats_all_stacks():
-    assert Record.of({"stacks": STACKS, "begun": True, "tried": []}).scope({"stacks": STACKS}).stacks == {*STACKS}
+    outputs = migrate_properties("DockerStacks", {"stacks": STACKS, "begun": True, "tried": []})
+    assert Record.of(outputs).scope({"stacks": STACKS}).stacks == {*STACKS}
 
 
 def test_a_new_login_reaches_the_stacks_that_a_failed_update_has_missed():

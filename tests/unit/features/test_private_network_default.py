@@ -20,6 +20,7 @@ from metalswarm.features.saved_members import members_in, unencrypted_clusters
 from metalswarm.project.pulumi_cli import ask_pulumi
 from metalswarm.settings.load import load_fleet
 from metalswarm.settings.spec import Fleet
+from metalswarm.stored.state import State
 
 PRIVATE, PUBLIC = {"address": "10.1.1.2"}, {"address": "11.0.0.2"}
 
@@ -79,7 +80,7 @@ def test_only_a_choice_turns_it_off(cluster: dict[str, Any], has_it: bool) -> No
 
 def test_a_released_cluster_stays_as_it_is_when_it_gets_a_public_host() -> None:
     state = json.loads((Path(__file__).parents[2] / "released/0.6/dev.json").read_text())
-    running = unencrypted_clusters(members_in(state))
+    running = unencrypted_clusters(members_in(State(state)))
     old, new = load(PRIVATE, running=running), load(PUBLIC, running=running)
     assert (new.clusters["blue"].private_network, new.hosts["n1"].access) == (None, old.hosts["n1"].access)
     assert not refusals(membership(old, "blue"), membership(new, "blue"))

@@ -154,8 +154,6 @@ def test_the_secrets_of_services_and_registries_are_known() -> None:
         "seed", "bmc-default", "registry-hub", "registry-shop", "secret-db-password", "ssh-default"
     )  # fmt: skip
     blue = fleet.clusters["blue"]
-    # As in the state that an older version has stored.
-    assert replace(blue, workloads={"secrets": ["db-password"]}).secrets == {"db-password"}
     # An external secret has no value in the settings.
     assert replace(blue, workloads={"secrets": {"shop_key": {"external": True}}}).secrets == frozenset()
     shop = DockerStackSpec(("shop.yml",), secrets={"PASSWORD": "shop-db"})

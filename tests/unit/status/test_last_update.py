@@ -10,20 +10,23 @@ import pytest
 
 from metalswarm.commands.status.last_update import (
     DeployedService,
-    applied_fleet,
     compared_fleet,
     deployed_services,
-    saved_host_keys,
 )
 from metalswarm.settings.codec import pack, plain_values
 from metalswarm.settings.spec import Fleet
+from metalswarm.stored.state import State
 from tests.unit.docs.markdown import CHECKOUT
 from tests.unit.small_fleet import document, small_fleet
 
 
-def state_of(fleet: Fleet) -> dict[str, Any]:
-    plan = {"type": "pulumi-python:dynamic/metalswarm:FleetPlan", "inputs": {"settings": pack(fleet)}}
-    return {"version": 3, "deployment": {"resources": [plan]}}
+def state_of(fleet: Fleet) -> State:
+    return state_with(pack(fleet))
+
+
+def state_with(settings: str) -> State:
+    plan = {"type": "pulumi-python:dynamic/metalswarm:FleetPlan", "inputs": {"settings": settings}}
+    return State({"version": 3, "deployment": {"resources": [plan]}})
 
 
 def edited(**changes: Any) -> dict[str, Any]:
@@ -82,7 +85,7 @@ def test_another_host_key_in_the_inventory_counts_before_an_update_has_applied_i
 @pytest.mark.parametrize("state", [{"version": 3, "deployment": None}, {"deployment": {"resources": []}}])
 def test_a_stack_without_an_update_is_compared_with_the_files(tmp_path: Path, state: dict[str, Any]) -> None:
     files = small_fleet(tmp_path)
-    fleet, line = compared_fleet(files, state)
+    fleet, line = compared_fleet(files, State(state))
     assert fleet is files
     assert line.startswith("this stack has no update yet")
 
@@ -99,11 +102,9 @@ def test_services_are_those_of_the_last_update_too(tmp_path: Path) -> None:
 
 def test_a_setting_that_is_newer_than_the_last_update_is_no_difference(tmp_path: Path) -> None:
     files = small_fleet(tmp_path)
-    state = state_of(files)
-    applied = state["deployment"]["resources"][-1]["inputs"]
     stored = plain_values(files)
     del stored["clusters"]["blue"]["stacks"]
-    applied["settings"] = base64.b64encode(zlib.compress(json.dumps(stored).encode())).decode()
+    state = state_with(base64.b64encode(zlib.compress(json.dumps(stored).encode())).decode())
     assert compared_fleet(files, state) == (files, "")
 
 
@@ -112,11 +113,17 @@ def test_services_count_as_deployed_if_the_last_update_has_reached_them() -> Non
     digests = {"shop_web": "abc", "shop_agent": "def"}
     services = {"shop_web": {"deploy.replicas": "3"}, "shop_agent": {"deploy.mode": "global"}}
     shown = json.dumps({"shop": {"digest": "1", "services": services}, "wiki": {"digest": "2"}})
-    resources: list[dict[str, Any]] = [{"type": "x:FleetPlan", "inputs": plan}]
+    resources: list[dict[str, Any]] = [{"type": "pulumi-python:dynamic/metalswarm:FleetPlan", "inputs": plan}]
     for cluster in ("blue", "red"):
         inputs = {"cluster": cluster, "stacks": {"shop": "1"}, "plan": shown}
-        resources.append({"type": "x:DockerStacks", "inputs": inputs, "outputs": {**inputs, "deployed": digests}})
-    state = {"deployment": {"resources": resources}}
+        resources.append(
+            {
+                "type": "pulumi-python:dynamic/metalswarm:DockerStacks",
+                "inputs": inputs,
+                "outputs": {**inputs, "deployed": digests},
+            }
+        )
+    state = State({"deployment": {"resources": resources}})
     assert deployed_services(state) == {
         "blue": {"shop_web": DeployedService("abc", 3), "shop_agent": DeployedService("def")}
     }
@@ -124,8 +131,8 @@ def test_services_count_as_deployed_if_the_last_update_has_reached_them() -> Non
 
 def test_a_state_of_a_release_has_its_settings_and_docker_stacks() -> None:
     for release in CHECKOUT.glob("tests/released/*/dev.json"):
-        state = json.loads(release.read_text())
-        fleet = applied_fleet(state)
+        state = State(json.loads(release.read_text()))
+        fleet = state.fleet
         assert fleet
         assert set(fleet.hosts) == {"n1", "n2", "n3", "n4", "n5", "n6"}
         deployed = {cluster: set(services) for cluster, services in deployed_services(state).items()}
@@ -133,7 +140,8 @@ def test_a_state_of_a_release_has_its_settings_and_docker_stacks() -> None:
 
 
 def test_a_stack_without_a_cluster_has_no_deployed_services() -> None:
-    assert deployed_services({"deployment": {"resources": [{"type": "x:FleetPlan", "inputs": {"owner": "a/b"}}]}}) == {}
+    plan = {"type": "pulumi-python:dynamic/metalswarm:FleetPlan", "inputs": {"owner": "a/b"}}
+    assert deployed_services(State({"deployment": {"resources": [plan]}})) == {}
 
 
 def test_the_host_keys_are_those_of_the_present_systems() -> None:
@@ -144,5 +152,5 @@ def test_the_host_keys_are_those_of_the_present_systems() -> None:
         {"type": kind, "outputs": old, "delete": True},
         {"type": kind, "outputs": {"host": "n2", "pending": "broken disk"}},
     ]
-    assert saved_host_keys({"deployment": {"resources": resources}}) == {"n1": "ssh-ed25519 NEW"}
-    assert saved_host_keys({"deployment": None}) == {}
+    assert State({"deployment": {"resources": resources}}).host_keys == {"n1": "ssh-ed25519 NEW"}
+    assert State({"deployment": None}).host_keys == {}

@@ -93,7 +93,7 @@ def test_the_longest_path_passes_through_the_host_for_which_others_waited(fleet:
 def test_waits_for_one_condition_are_added_up() -> None:
     lines = (
         (0.0, "n1: package docker.io"),
-        (10.0, "n1: waiting: SSH answers (refused), 0 s of 60 s"),
+        (10.0, "n1: waiting for SSH answers (refused), 0 s of 60 s"),
         (12.0, "n1: waiting until SSH answers (timeout), 2 s of 60 s"),
         (15.0, "n1: SSH answers, after 5 s"),
     )

@@ -5,6 +5,7 @@ import pytest
 from metalswarm.commands.status.last_update import unfinished_stacks
 from metalswarm.commands.status.report import FleetStatus
 from metalswarm.commands.status.stacks import ServiceStatus, StackStatus
+from metalswarm.stored.state import State
 
 DONE = {"cluster": "blue", "stacks": {"shop": "1", "wiki": "1"}, "deployed": {}}
 
@@ -14,15 +15,24 @@ DONE = {"cluster": "blue", "stacks": {"shop": "1", "wiki": "1"}, "deployed": {}}
     [
         ("1", DONE, set()),
         ("2", DONE, {"shop"}),
-        ("2", {**DONE, "begun": True}, {"shop"}),
+        ("2", {**DONE, "begun": True, "unfinished": []}, {"shop"}),
+        ("1", {**DONE, "begun": True, "unfinished": ["wiki"]}, {"wiki"}),
+        ("2", {**DONE, "begun": True}, {"shop", "wiki"}),
         ("1", {**DONE, "begun": True}, {"shop", "wiki"}),
         ("1", {}, {"shop", "wiki"}),
     ],
 )
 def test_a_stack_is_unfinished_until_the_state_has_its_deployment(planned, outputs, unfinished):
-    plan = {"type": "x:FleetPlan", "inputs": {"stacks": {"blue": {"shop": planned, "wiki": "1"}}}}
-    state = {"deployment": {"resources": [plan, {"type": "x:DockerStacks", "outputs": outputs}]}}
-    assert unfinished_stacks(state, "blue", ["shop", "wiki"]) == unfinished
+    plan = {
+        "type": "pulumi-python:dynamic/metalswarm:FleetPlan",
+        "inputs": {"stacks": {"blue": {"shop": planned, "wiki": "1"}}},
+    }
+    state = {
+        "deployment": {
+            "resources": [plan, {"type": "pulumi-python:dynamic/metalswarm:DockerStacks", "outputs": outputs}]
+        }
+    }
+    assert unfinished_stacks(State(state), "blue", ["shop", "wiki"]) == unfinished
 
 
 def test_an_unfinished_stack_is_a_fault_although_its_tasks_run():

@@ -14,10 +14,7 @@ def modules_with(pattern: str) -> set[str]:
 
 
 def test_no_other_package_walks_through_the_export_of_a_state() -> None:
-    assert modules_with(r"""(\[|get\()["']deployment["']""") <= {
-        "metalswarm/commands/status/last_update.py",
-        "metalswarm/features/saved_members.py",
-    }
+    assert modules_with(r"""(\[|get\()["']deployment["']""") == set()
 
 
 def test_no_other_package_opens_files_of_the_data_directory() -> None:
@@ -25,6 +22,5 @@ def test_no_other_package_opens_files_of_the_data_directory() -> None:
         "metalswarm/context.py",  # a cache of the BMCs' protocols, which any run can rebuild
         "metalswarm/runtime/provider/process.py",  # empty files, whose names are the unchecked hosts
         "metalswarm/settings/data_folder.py",  # only the paths
-        "metalswarm/cli/measure.py",
         "metalswarm/volumes/records/known.py",
     }

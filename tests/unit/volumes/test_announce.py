@@ -8,6 +8,7 @@ from metalswarm.compose.previews.notes import find_notes
 from metalswarm.compose.previews.plan import plan_stack
 from metalswarm.compose.source import Source
 from metalswarm.deployment.changed import with_bindings
+from metalswarm.stored.migrations.resources import migrate_properties
 from metalswarm.volumes.previews.announce import describe_binding, describe_limits, describe_new_volumes
 from metalswarm.volumes.records.known import Known
 from tests.unit.small_fleet import document, small_fleet
@@ -78,7 +79,8 @@ def test_only_a_state_of_an_earlier_release_with_volumes_needs_an_update_that_bi
         "services are bound to the hosts that have their volumes, without a restart"
     ]
     assert [*describe_binding({"marked": True}, plans()), *describe_binding({}, plans(replicas=2))] == []
-    assert [*describe_binding({"unsettled": ["data"]}, {})] == ["volume data is bound to its current copy again"]
+    old = migrate_properties("DockerStacks", {"unsettled": ["data"]})
+    assert [*describe_binding(old, {})] == ["volume data is bound to its current copy again"]
 
 
 def test_an_upgrade_names_the_second_restart_only_where_a_service_has_a_health_check():
