@@ -96,13 +96,11 @@ class Nic:
 
     :ivar mac: the card's own address in lower case, even if it is part of a bond.
     :ivar speed: speed of its link in Mb/s; None without a link or if unknown.
-    :ivar kernel_name: its name without udev, like eth1. Only the RAM system reports the number.
     """
 
     name: str
     mac: str
     speed: int | None = None
-    kernel_name: str = "eth"
 
     def __str__(self) -> str:
         return f"{self.name} {spell_speed(self.speed) if self.speed else 'without link'}"

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from fnmatch import fnmatchcase
 from ipaddress import ip_address, ip_interface
 from typing import Any
 
@@ -47,8 +46,6 @@ def choose_cards(spec: NetworkSpec, cards: Sequence[Nic], first: str) -> list[st
 
     def choose(key: str, nics: NicSpec, taken: Sequence[str]) -> list[str]:
         remaining = [card for card in cards if card.mac not in taken]
-        if _means_kernel_names(nics, remaining):
-            remaining = [replace(card, name=card.kernel_name) for card in remaining]
         found = sorted(card.mac for card in remaining if is_nic(nics, card))
         if not nics.count.fits(len(found)):
             fit = f"{len(found)} {'remaining ' if taken else ''}cards fit `{key}`"
@@ -62,12 +59,6 @@ def choose_cards(spec: NetworkSpec, cards: Sequence[Nic], first: str) -> list[st
     for link in spec.links:
         macs += choose(f"network.links.{link.name}.nics", link.nics, macs)
     return macs
-
-
-def _means_kernel_names(nics: NicSpec, cards: Sequence[Nic]) -> bool:
-    """Return True for a name like `eth*`, which release 0.3 used, if too few cards have such a name now."""
-    named = sum(fnmatchcase(card.name, nics.name) for card in cards)
-    return nics.name.startswith("eth") and named < (nics.count.exactly or 1)
 
 
 def configured_cards(document: Mapping[str, Any]) -> dict[str, list[str]]:
@@ -101,9 +92,6 @@ def _still_fit(nics: NicSpec | None, macs: Sequence[str], cards: Sequence[Nic] |
         return len(macs) == 1
     if cards is None:
         return nics.count.fits(len(macs))
-    are_renamed = not any(card.name.startswith("eth") for card in cards if card.mac in macs)
-    if are_renamed and _means_kernel_names(nics, cards):
-        nics = replace(nics, name="")  # Only the installation knew their numbers.
     # A card without a link has no speed to compare.
     fit = [
         card for card in cards if card.mac in macs and is_nic(nics if card.speed else replace(nics, speed=None), card)

@@ -23,7 +23,6 @@ grep -qw avx2 "$cpu" || echo cpu_lacks=avx2
 grep -qw hypervisor "$cpu" || sed -n 's/^vendor_id.*: /microcode=/p' "$cpu" | sort -u
 for path in "$sys"/class/net/*; do
     [ ! -e "$path/flags" ] || [ $(($(cat "$path/flags") & 1)) = 1 ] || echo "off=${path##*/}"
-    [ ! -e "$path/ifindex" ] || echo "index=${path##*/}|$(cat "$path/ifindex")"
     [ ! -e "$path/device" ] || list_drivers "${path##*/}" "$path/device"
 done
 for path in "$sys"/block/*; do

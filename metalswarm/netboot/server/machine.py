@@ -5,7 +5,7 @@ from __future__ import annotations
 import base64
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from itertools import filterfalse
 
 from metalswarm.host.hardware import Disk, Nic, known_serial, parse_disks, parse_nics
@@ -106,10 +106,5 @@ def parse_machine(text: str, booted: str = "") -> Machine:
 
 
 def _parse_cards(reported: Mapping[str, list[str]]) -> tuple[Nic, ...]:
-    """Return the cards without the BMC's USB link. The kernel numbers them in the order of their indexes."""
-    cards = [card for card in parse_nics(reported.get("nic", ())) if card.mac not in reported.get("usb_link", ())]
-    pairs = (value.partition("|") for value in reported.get("index", ()))
-    indexes = {name: int(index) for name, _, index in pairs if index.isdigit()}
-    in_order = sorted((indexes[card.name], card.name) for card in cards if card.name in indexes)
-    names = {name: f"eth{number}" for number, (_, name) in enumerate(in_order)}
-    return tuple(replace(card, kernel_name=names.get(card.name, card.kernel_name)) for card in cards)
+    """Return the cards without the BMC's USB link."""
+    return tuple(card for card in parse_nics(reported.get("nic", ())) if card.mac not in reported.get("usb_link", ()))

@@ -1,4 +1,4 @@
-"""Selectors with the kernel's card names, which installations of release 0.3 have seen."""
+"""Selectors with the names of cards."""
 
 import pytest
 
@@ -12,10 +12,6 @@ REPORT = """\
 nic=eno1|card|1000|aa
 nic=ens1f0|card|25000|bb
 nic=ens1f1|card|25000|cc
-index=eno1|10
-index=ens1f0|2
-index=ens1f1|3
-index=lo|1
 """
 
 
@@ -23,17 +19,17 @@ def selecting(name, count):
     return NetworkSpec(1500, nics=NicSpec(Amount(exactly=count), name=name))
 
 
-@pytest.mark.parametrize(
-    ("name", "macs"), [("eth*", ["bb", "aa", "cc"]), ("eth[01]", ["bb", "cc"]), ("ens*", ["bb", "cc"])]
-)
-def test_an_installation_finds_cards_by_either_name(name, macs):
-    assert choose_cards(selecting(name, len(macs)), parse_machine(REPORT).nics, "bb") == macs
+def test_an_installation_finds_cards_by_their_names():
+    assert choose_cards(selecting("ens*", 2), parse_machine(REPORT).nics, "bb") == ["bb", "cc"]
 
 
-@pytest.mark.parametrize("name", ["eth*", "eth?", "eth[01]"])
-def test_a_running_host_keeps_its_renamed_cards(name):
-    cards = [Nic("eno1", "aa"), Nic("eno2", "bb")]
-    assert kept_cards(selecting(name, 2), {"": ["aa", "bb"]}, cards) == ["aa", "bb"]
+def test_a_name_that_no_card_has_is_refused_with_the_present_names():
+    with pytest.raises(ValueError, match=r"0 cards fit `network.nics`.*Present: eno1"):
+        choose_cards(selecting("eth*", 3), parse_machine(REPORT).nics, "bb")
+
+
+def test_a_running_host_keeps_its_cards_while_its_settings_stay():
+    assert kept_cards(selecting("eth*", 2), {"": ["aa", "bb"]}, None) == ["aa", "bb"]
 
 
 def test_a_card_that_has_kept_its_kernel_name_is_told_from_the_others():
