@@ -50,9 +50,7 @@ test-histories: venv  ## 10,000 random histories of a simulated cluster; SEED=10
 # It reads its variables from a file on the host (SC1091, SC2154), splits lists of ports and fields into words
 # (SC2046, SC2086), and quotes a command for another shell (SC2016).
 FLOATING := metalswarm/features/floating/floating.sh
-# It has no shebang, and reads lists of links by word (SC2013).
-NETWORK_TRIAL := metalswarm/features/network/trial.sh
-SCRIPTS = $(filter-out $(FLOATING) $(NETWORK_TRIAL),$(shell find metalswarm components providers -name '*.sh'))
+SCRIPTS = $(filter-out $(FLOATING),$(shell find metalswarm components providers -name '*.sh'))
 
 lint: venv  ## format, lint, types, complexity, import rules, shell scripts, workflows
 	@$(VENV)/ruff check .
@@ -62,7 +60,6 @@ lint: venv  ## format, lint, types, complexity, import rules, shell scripts, wor
 	@$(VENV)/lint-imports --no-cache
 	@"$$($(TOOLS) shellcheck)" $(SCRIPTS)
 	@"$$($(TOOLS) shellcheck)" --exclude=SC1091,SC2016,SC2046,SC2086,SC2154 $(FLOATING)
-	@"$$($(TOOLS) shellcheck)" --shell=sh --exclude=SC2013 $(NETWORK_TRIAL)
 	@$(VENV)/lint-imports --no-cache tools/import-cycles.toml
 	@"$$($(TOOLS) actionlint)" .github/workflows/*.yml metalswarm/project/workflows/*.yml
 

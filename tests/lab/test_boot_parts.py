@@ -38,7 +38,7 @@ from metalswarm.wait import Run
 from tests.host_python import HOST_PYTHON
 from tests.unit.netboot.surveys import ADDRESS, CLIENT, survey
 
-pytestmark = pytest.mark.lab
+pytestmark = [pytest.mark.lab, pytest.mark.emulated]
 COVERS = ("metalswarm/netboot",)
 
 SERVER = Path(__file__).parents[2] / "metalswarm/netboot/server"

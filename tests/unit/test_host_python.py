@@ -22,14 +22,17 @@ def modules_of(*programs):
     return {name: text for program in programs for name, text in program.sources.items() if name[-3:] == ".py" and text}
 
 
+def modules_on_hosts():
+    return set(modules_of(*ON_MEMBERS, BOOT_PROGRAM, *map(PythonProgram, SENT_AS_TEXT)))
+
+
 def test_ruff_refuses_newer_syntax_in_every_module_that_runs_on_a_host():
     def accepts_newer_syntax(name):
         command = [sys.executable, "-m", "ruff", "check", "--select=E9", f"--stdin-filename={name}", "-"]
         return not subprocess.run(command, cwd=ROOT, input=b"type Port = int\n", capture_output=True).returncode
 
-    modules = modules_of(*ON_MEMBERS, BOOT_PROGRAM, *map(PythonProgram, SENT_AS_TEXT))
     assert accepts_newer_syntax("metalswarm/wait.py")
-    assert [name for name in sorted(modules) if accepts_newer_syntax(name)] == []
+    assert [name for name in sorted(modules_on_hosts()) if accepts_newer_syntax(name)] == []
 
 
 def test_the_programs_on_members_have_the_syntax_of_the_oldest_python_there():

@@ -1,5 +1,6 @@
 # Trial of a network configuration: try SECONDS LINKS CARDS | keep | undo. Standard input of `try` is the new file.
 # The trial is a file in /run, which hides the one in /etc. So a timer, or a reset of the host, brings back the old one.
+# shellcheck shell=sh disable=SC2013 # lists of links
 set -eu
 name=50-cloud-init.yaml self=/run/metalswarm-network.sh state=/run/metalswarm-network unit=metalswarm-network-undo
 trial=/run/netplan/$name
