@@ -53,6 +53,8 @@ class DockerStacksProvider(HostResource):
         from metalswarm.compose.syntax.names import HTTPS, PORTAINER
         from metalswarm.deployment.deploy import deploy_stacks, read_plans
         from metalswarm.deployment.image_volumes import image_notes
+        from metalswarm.deployment.results import Results
+        from metalswarm.deployment.steps import Extensions
         from metalswarm.features.https.gate import RouteGate
         from metalswarm.features.https.release import prepare_managers, provide_certificates, refuse_relayed_ranges
         from metalswarm.portainer.registration import register
@@ -60,12 +62,11 @@ class DockerStacksProvider(HostResource):
         from metalswarm.swarm.membership.gates import wait_formed
         from metalswarm.volumes.updating.update import ClusterVolumes
 
+        ctx, cluster, root = process.ctx(str(props["owner"])), str(props["cluster"]), Path.cwd()
         if before.get("condition") == OFF:
-            wait_formed(process.ctx(str(props["owner"])), str(props["cluster"]))
-        volumes = ClusterVolumes(process.ctx(str(props["owner"])), str(props["cluster"]), process.warn)
-        last = self._record(before, props)
-        gate = partial(RouteGate, cluster=str(props["cluster"]), root=Path.cwd(), warn=process.warn)
-        record, plans = last.beginning(props), plans_in(props)
+            wait_formed(ctx, cluster)
+        volumes, last = ClusterVolumes(ctx, cluster, process.warn), self._record(before, props)
+        results = Results(last, props)
 
         @contextmanager
         def binding() -> Iterator[Mapping[str, Collection[str]]]:
@@ -76,46 +77,27 @@ class DockerStacksProvider(HostResource):
                 volumes.withdraw_placements()  # at once, because a stack may wait for long before it hears of this
                 raise
 
-        def note_release(stack: str, digests: Mapping[str, str]) -> None:
-            nonlocal record
-            record = record.with_release(stack, digests, props).with_databases({stack: plans[stack]})
-
-        def note_failure(stack: str, services: Collection[str]) -> None:
-            nonlocal record
-            record = record.with_failure(stack, services, props)
-
-        def note_versions(versions: Mapping[str, str]) -> None:
-            nonlocal record
-            record = record.with_failed_versions(versions)
-
         def with_image_volumes() -> Record:
-            asked = image_notes(process.ctx(str(props["owner"])), str(props["cluster"])).names
+            record, asked = results.record, image_notes(ctx, cluster).names
             names = {service: own for service, own in {**(record.image_volumes or {}), **asked}.items() if own}
             return record if record.image_volumes is None else replace(record, image_volumes=names)
 
+        extensions = Extensions(
+            binding=binding,
+            gate=partial(
+                RouteGate, cluster=cluster, root=root, warn=process.warn, after_failure=last.tried is not None
+            ),
+            before={PORTAINER: prepare_update, HTTPS: prepare_managers},
+            after={PORTAINER: register, HTTPS: partial(provide_certificates, warn=process.warn)},
+            warn=process.warn,
+        )
         try:
-            if not all("services" in plan for plan in plans.values()):  # this machine has no `docker` command
-                plans = read_plans(process.ctx(str(props["owner"])), str(props["cluster"]), Path.cwd())
-                LastStacks(str(props["cluster"]), before, before).refuse_passwords(
-                    plans, props.get("new_passwords", ())
-                )
-            record = replace(record, image_volumes=volumes.name_anonymous())
-            refuse_relayed_ranges(process.ctx(str(props["owner"])), str(props["cluster"]), Path.cwd())
-            services = deploy_stacks(
-                process.ctx(str(props["owner"])),
-                str(props["cluster"]),
-                props["stacks"],
-                root=Path.cwd(),
-                scope=last.scope(props),
-                binding=binding,
-                record=note_release,
-                stop=note_failure,
-                blame=note_versions,
-                warn=process.warn,
-                before={PORTAINER: prepare_update, HTTPS: prepare_managers},
-                after={PORTAINER: register, HTTPS: partial(provide_certificates, warn=process.warn)},
-                gate=partial(gate, after_failure=last.tried is not None),
-            )
+            if not all("services" in plan for plan in results.plans.values()):  # this machine has no `docker` command
+                results.plans = read_plans(ctx, cluster, root)
+                LastStacks(cluster, before, before).refuse_passwords(results.plans, props.get("new_passwords", ()))
+            results.record = replace(results.record, image_volumes=volumes.name_anonymous())
+            refuse_relayed_ranges(ctx, cluster, root)
+            services = deploy_stacks(ctx, cluster, root, results, extensions)
             volumes.warn_of_unbound()
             volumes.verify()
         except MetalError as error:
@@ -124,7 +106,7 @@ class DockerStacksProvider(HostResource):
             raise Unfinished(str(error), id_=self.identity(props), outputs=with_image_volumes().outputs()) from error
         names = with_image_volumes().image_volumes
         outputs = {"deployed": services, "services": services, "marked": True, "image_volumes": names}
-        return outputs | ({"databases": databases} if (databases := databases_in(plans, names or {})) else {})
+        return outputs | ({"databases": databases} if (databases := databases_in(results.plans, names or {})) else {})
 
     def attempt(self, before: dict[str, Any], props: dict[str, Any]) -> dict[str, Any]:
         return self._record(before, props).beginning(props).outputs()

@@ -1,8 +1,8 @@
 """The release of a cluster's Docker stacks: fetch the images, run the jobs, update the services, compare, record."""
 
 import math
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, suppress
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -16,14 +16,12 @@ from metalswarm.consul.stack_tokens import revoke_unused
 from metalswarm.context import Context
 from metalswarm.deployment.builds.stock import find_missing, remove_old_images
 from metalswarm.deployment.builds.supply import supply_images
-from metalswarm.deployment.changed import Bound
 from metalswarm.deployment.cleanup import make_way, read_contents, remove_unused
 from metalswarm.deployment.command import normalise_on
 from metalswarm.deployment.consul import prepare_consul
 from metalswarm.deployment.documents import Documents
 from metalswarm.deployment.drift import CLOSED_PORT, FAILED_UPDATE, UNLISTED_TASK, digest_services
 from metalswarm.deployment.failure import explain_failures
-from metalswarm.deployment.gate import Gate
 from metalswarm.deployment.ingress import closed_services
 from metalswarm.deployment.manager import newest_manager, services_named
 from metalswarm.deployment.minimum import recreated_with_minimum
@@ -31,8 +29,9 @@ from metalswarm.deployment.paused import diagnosed, version_of
 from metalswarm.deployment.plan import StackPlan, plan_stacks
 from metalswarm.deployment.record import Scope
 from metalswarm.deployment.release import Release, plan_releases
+from metalswarm.deployment.results import Results
 from metalswarm.deployment.stack_steps import release_stacks
-from metalswarm.deployment.steps import Step, Steps
+from metalswarm.deployment.steps import Extensions, Steps
 from metalswarm.deployment.stopped import blames_version, retry_command
 from metalswarm.deployment.turn import Turn
 from metalswarm.deployment.verify import failed_updates
@@ -53,64 +52,45 @@ _CONFIG_VERSION = 23
 _NEXT_LINE = "\n    "
 
 
-def deploy_stacks(
-    ctx: Context,
-    cluster: str,
-    digests: Mapping[str, str],
-    *,
-    root: Path,
-    scope: Scope,
-    binding: Callable[[], AbstractContextManager[Bound]],
-    record: Callable[[str, Mapping[str, str]], None],
-    stop: Callable[[str, Collection[str]], None],
-    blame: Callable[[Mapping[str, str]], None],
-    warn: Callable[[str], None],
-    before: Mapping[str, Step],
-    after: Mapping[str, Step],
-    gate: Callable[[Context], Gate],
-) -> dict[str, str]:
+def deploy_stacks(ctx: Context, cluster: str, root: Path, results: Results, extensions: Extensions) -> dict[str, str]:
     """Release the Docker stacks that the preview has named. One that waits or fails does not hold up the others.
 
-    :param digests: of the stacks' files, as the preview has seen them.
     :param root: the project's folder.
-    :param binding: brings the volumes to their hosts, and keeps them there during its block.
-    :param record: gets each stack that has succeeded, with the digests of its services.
-    :param stop: gets each stack whose new version has failed, with the services that have failed.
-    :param blame: gets the version of each service whose own containers have failed.
-    :param before, after: steps before the first change, and when all tasks of a stack run, by the stack's name.
     :returns: the digests of all services, for :func:`observe_services`.
     :raises PlanRefused: nothing was changed, with the reasons.
     :raises ClusterError: some releases have failed.
     """
     # 1. Plan.
-    managers, prepared = any_manager(ctx, cluster), _read_previewed(ctx, cluster, root, digests)
-    seed = ctx.credentials.seed()
+    managers, prepared = any_manager(ctx, cluster), _read_previewed(ctx, cluster, root, results.digests)
+    seed, scope = ctx.credentials.seed(), results.scope
     wanted = [deployment_of(source, prepared.written[source.name], seed) for source in prepared.sources]
     await_cards(ctx, cluster, managers)
     plan, services, nodes = _plan(ctx, cluster, wanted, scope)
     documents = Documents(prepared.sources, plan.stacks, services, nodes, scope.restarts, seed)
     plan = replace(plan, stacks=tuple(documents.complete(stack.name, {}) for stack in plan.stacks))
-    releases, turn = plan_releases(prepared, plan, scope, services, gate(ctx).watches), Turn(ctx, cluster, binding)
+    releases = plan_releases(prepared, plan, scope, services, extensions.gate(ctx).watches)
 
     # 2. Release the stacks side by side. Each one gets its images, runs its jobs, then updates its services.
-    supply = partial(supply_images, cluster=cluster, prepared=prepared, services=services, warn=warn)
-    with_consul = ctx.fleet.clusters[cluster].stacks_with_consul
-    before = {**before, **{stack: partial(prepare_consul, stack=stack) for stack in with_consul}}
-    steps = Steps(ctx, cluster, managers, releases, documents, services, scope, turn, supply, before, warn, gate)
+    supply = partial(supply_images, cluster=cluster, prepared=prepared, services=services, warn=extensions.warn)
+    turn, with_consul = Turn(ctx, cluster, extensions.binding), ctx.fleet.clusters[cluster].stacks_with_consul
+    tokens = {stack: partial(prepare_consul, stack=stack) for stack in with_consul}
+    extensions = replace(extensions, before={**extensions.before, **tokens})
+    steps = Steps(ctx, cluster, managers, releases, documents, services, scope, turn, supply, extensions)
     release_stacks(steps, plan)
 
     # 3. Record which stacks have succeeded, and which versions have failed.
     stopped = [release for release in releases if _stays_stopped(release, scope)]
     for release in stopped:
-        stop(release.name, release.failed_services)
-    blame({name: version for release in releases for name, version in _failed_versions(release, scope)})
-    released = _record_successes(steps, after, record)
+        results.note_failure(release.name, release.failed_services)
+    for release in releases:
+        results.note_failed_versions(dict(_failed_versions(release, scope)))
+    released = _record_successes(steps, results)
     if error := _explain(steps, prepared, {release.name for release in stopped}):
         _stop_failed_jobs(managers, releases)  # only now, because the error quotes their output
         raise turn.as_reported(error)
 
     # 4. A change of one stack can break the routes of another.
-    if problems := gate(ctx).review(services, {name for release in releases for name in release.deployed}):
+    if problems := extensions.gate(ctx).review(services, {name for release in releases for name in release.deployed}):
         raise ClusterError(
             "; ".join(problem.what for problem in problems.values()),
             next_step="\n    ".join(problem.next_step for problem in problems.values()),
@@ -147,11 +127,10 @@ def _failed_versions(release: Release, scope: Scope) -> Iterator[tuple[str, str]
         yield from ((name, version_of(release.services[name])) for name in own)
 
 
-def _record_successes(
-    steps: Steps, after: Mapping[str, Step], record: Callable[[str, Mapping[str, str]], None]
-) -> dict[str, str]:
+def _record_successes(steps: Steps, results: Results) -> dict[str, str]:
     """Return the digests of their services. A stack with a step of its own has succeeded only after that step."""
     released: dict[str, str] = {}
+    after = steps.extensions.after
     for stack, own in sorted(steps.succeeded().items(), key=lambda result: result[0] in after):
         try:
             if stack in after:
@@ -159,7 +138,7 @@ def _record_successes(
         except MetalError as error:
             steps.errors.append(error)
         else:
-            record(stack, own)
+            results.note_success(stack, own)
             released |= own
     return released
 

@@ -58,7 +58,7 @@ class _StackSteps:
         self._steps, self._release, self._clearing, self._cluster = steps, release, clearing, steps.cluster
         self._ctx = steps.ctx.with_run(replace(steps.ctx.run, progress=self._tell))
         self._managers = any_manager(self._ctx, steps.cluster)
-        self._gate = steps.gate(self._ctx)
+        self._gate = steps.extensions.gate(self._ctx)
         self._resolve_rule = cache(self._read_resolve_rule)
         self._bound: Bound | None = None
         self._unchanged: set[str] = set()
@@ -107,8 +107,8 @@ class _StackSteps:
         for service in steps.before:
             if service.is_job and service.name in awaited:
                 await_running_job(ctx, self._managers, service)
-        if release.name in steps.preparations:
-            steps.preparations[release.name](ctx, self._cluster)
+        if release.name in steps.extensions.before:
+            steps.extensions.before[release.name](ctx, self._cluster)
         await_labels(ctx, self._cluster, self._managers, release, steps.before)
         release.progress = Progress.PREPARED
 
@@ -309,7 +309,9 @@ class _StackSteps:
     def _open_ports(self) -> None:
         steps, release = self._steps, self._release
         named = release.deployed if release.name in steps.scope.unfinished else steps.scope.repairs
-        closed = open_ports(self._ctx, self._cluster, self._managers, release.deployed, steps.before, named, steps.warn)
+        closed = open_ports(
+            self._ctx, self._cluster, self._managers, release.deployed, steps.before, named, steps.extensions.warn
+        )
         release.note_failures({name: state for name, state in closed.items() if name not in release.failures})
 
     def _confirm(self) -> None:

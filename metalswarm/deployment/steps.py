@@ -1,6 +1,7 @@
 """State that the releases of one update share, and the services that it does not deploy."""
 
 from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -25,11 +26,24 @@ from metalswarm.swarm.managers import Managers
 from metalswarm.swarm.supervision.scheduled import await_runs_of
 from metalswarm.swarm.supervision.services import Company, await_services
 
-Step = Callable[[Context, str], None]
-"""Called with the cluster's id."""
-
 # The holder of the turn for all stacks that this update does not deploy. No stack can have this name.
 _UNTOUCHED = ""
+
+
+@dataclass(frozen=True)
+class Extensions:
+    """Parts of a release that higher layers supply.
+
+    :ivar binding: brings the volumes to their hosts, and keeps them there during its block.
+    :ivar gate: makes the gate of one stack, which reports its progress to that context.
+    :ivar before, after: by stack, work before its first change and when all its tasks run. It gets the cluster's id.
+    """
+
+    binding: Callable[[], AbstractContextManager[Bound]]
+    gate: Callable[[Context], Gate]
+    before: Mapping[str, Callable[[Context, str], None]]
+    after: Mapping[str, Callable[[Context, str], None]]
+    warn: Callable[[str], None]
 
 
 @dataclass
@@ -38,8 +52,6 @@ class Steps:
 
     :ivar before: the services before the update.
     :ivar supply: builds the missing images of the stack with that name.
-    :ivar preparations: steps before the first change of a stack, by its name.
-    :ivar gate: makes the gate of one stack, which reports its progress to that context.
     :ivar digests: of each service after its last release. The steps renew those of the services that they change.
     :ivar errors: that belong to no single stack.
     """
@@ -53,9 +65,7 @@ class Steps:
     scope: Scope
     turn: Turn
     supply: Callable[[Context, str], None]
-    preparations: Mapping[str, Step]
-    warn: Callable[[str], None]
-    gate: Callable[[Context], Gate]
+    extensions: Extensions
     digests: dict[str, str] = field(default_factory=dict)
     errors: list[MetalError] = field(default_factory=list)
     floor: Floor = field(default_factory=Floor)
@@ -76,7 +86,7 @@ class Steps:
     def health(self, ctx: Context, unchanged: Collection[str]) -> TaskHealth:
         """Return the judge of tasks for one wait. An unchanged service restarts only if the preview has named that."""
         name = ctx.fleet.clusters[self.cluster].name
-        return TaskHealth(ctx, {*unchanged} - self.scope.repairs, lambda line: self.warn(f"{name}: {line}"))
+        return TaskHealth(ctx, {*unchanged} - self.scope.repairs, lambda line: self.extensions.warn(f"{name}: {line}"))
 
     def check_untouched(self, active: Sequence[Release], clearings: Sequence[Clearing], untouched: set[str]) -> None:
         """Remove the stacks that are gone. Bind the services that are not deployed, and wait until they run."""
@@ -114,8 +124,8 @@ class Steps:
     def _prepare_idle(self, idle: Sequence[Release]) -> None:
         for release in idle:
             self.supply(self.ctx, release.name)
-            if release.name in self.preparations:
-                self.preparations[release.name](self.ctx, self.cluster)
+            if release.name in self.extensions.before:
+                self.extensions.before[release.name](self.ctx, self.cluster)
 
     def _settle(self, clearings: Sequence[Clearing], untouched: Collection[str], bound: Bound) -> None:
         ctx, seed = self.ctx, self.ctx.credentials.seed()
@@ -134,7 +144,7 @@ class Steps:
                 update_service(ctx, self.managers, name, lambda current: rebound(current, bound))
         self.note_digests(read_services(self.managers, self._intact))
         if differing := sorted({*untouched} - self._intact):
-            self.warn(f"{ctx.fleet.clusters[self.cluster].name}: {describe_left_alone(differing)}")
+            self.extensions.warn(f"{ctx.fleet.clusters[self.cluster].name}: {describe_left_alone(differing)}")
 
 
 def await_running(

@@ -280,7 +280,8 @@ def read_plans(ctx: Any, cluster: str, root: Path) -> dict[str, Any]:
     return {}
 
 
-def deploy_stacks(ctx: Any, name: str, digests: dict[str, str], *, root: Path, **steps: object) -> dict[str, str]:
+def deploy_stacks(ctx: Any, name: str, root: Path, results: Any, extensions: object) -> dict[str, str]:
+    digests = results.digests
     step(name, f"stacks are deployed: {', '.join(sorted(digests))}")
     if Path(os.environ["FAKE_METAL"], "no-image").exists():
         raise ClusterError("service shop_web: No such image", next_step="push it")
