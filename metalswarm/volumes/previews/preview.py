@@ -13,6 +13,7 @@ from metalswarm.compose.syntax.constraints import facts_of
 from metalswarm.model.volume import Binding
 from metalswarm.settings.spec import Availability, Fleet, OnLeave
 from metalswarm.volumes.decisions.coverage import describe_new_pins
+from metalswarm.volumes.decisions.departure import Departure, Fate, Obstacle, Source, plan_departure
 from metalswarm.volumes.decisions.doubts import describe_choices, give_up, is_abandoned
 from metalswarm.volumes.decisions.pinning import placement_edit
 from metalswarm.volumes.decisions.plan import choose_hosts, find_groups, released, unbound_data
@@ -20,34 +21,9 @@ from metalswarm.volumes.previews.announce import consumers_of
 from metalswarm.volumes.records.known import Known, digest_members
 from metalswarm.volumes.spec import Group, Host
 
-_OUT_OF_SERVICE = "the host is out of service"
+_NOWHERE = Obstacle("no other host fits")
+_REFUSED = (Fate.REFUSED, Fate.NOT_RESTORED)
 _DOWN = ", with downtime during the last part of the copy"
-
-
-@dataclass(frozen=True)
-class _Departure:
-    """Volumes of a group that must leave their host.
-
-    :ivar targets: hosts that fit the group.
-    :ivar obstacle: why the volumes cannot move; empty if they can.
-    """
-
-    group: Group
-    source: str
-    volumes: Sequence[str]
-    targets: Sequence[str]
-    obstacle: str
-
-    @property
-    def what(self) -> str:
-        return self.group.describe(self.volumes)
-
-    @property
-    def downtime(self) -> str:
-        return _DOWN if self.group.consumers else ""
-
-    def actions(self, verb: Verb) -> list[Action]:
-        return [*named(self.volumes, verb), *_outage(self.group)]
 
 
 @dataclass(frozen=True)
@@ -209,18 +185,12 @@ class VolumesUpdate:
         return [name for name in group.volumes if self.known.hosts.get(name) == host]
 
     def _targets(self, group: Group, source: str) -> list[str]:
-        return [host.name for host in choose_hosts(group, self._bindings(group), self._hosts.values(), leaving=source)]
-
-    def _obstacle(self, group: Group, source: str) -> str:
-        """Return why a group cannot move from a host, or an empty string."""
-        facts = self.new.facts(source)
-        if facts is None or facts.lost or facts.hold:
-            return _OUT_OF_SERVICE
-        if source in self.unrecorded:
-            return "the state does not have the host"
-        if any(map(is_pin, group.volumes)):
-            return "bind mounts do not move"
-        return "" if self._targets(group, source) else "no other host fits"
+        """Return the hosts to which a group can move. Bind mounts that stay on another host leave only that one."""
+        bindings, abandon = self._bindings(group), self.new.limits.abandon
+        pins = (name for name in bindings if is_pin(name) and not is_abandoned(abandon, bindings[name].host, [name]))
+        pinned = {host for name in pins if not self._loses(host := bindings[name].host, group)}
+        fitting = choose_hosts(group, bindings, self._hosts.values(), leaving=source)
+        return [host.name for host in fitting if not pinned or host.name in pinned]
 
     def _certain(self, group: Group, groups: Collection[Group]) -> Iterator[Line]:
         """Describe a group whose hosts are known."""
@@ -233,7 +203,7 @@ class VolumesUpdate:
             yield Line(text, may=_outage(group))
         for source in sources:
             if self._loses(source, group):
-                yield from self._leaving(self._departure(group, source), groups)
+                yield from self._leaving(group, source, groups)
             else:
                 yield from self._staying(group, source)
 
@@ -248,81 +218,83 @@ class VolumesUpdate:
             yield Line(f"{group.services} may {waits}", may=outage)
         if self._may_not_fit(host, group):
             text = f"{group.services} may stop or move if the new labels of {host} do not match its placement"
-            yield Line(text, may=[*named(volumes, Verb.MOVE_VOLUME), *outage])
+            yield Line(text, may=_actions(group, volumes, Verb.MOVE_VOLUME))
         if self.killed and host in self.overdue:  # that update may have moved the volumes without noting it
             yield from self._possible(group, [other for other in self._possible_hosts(group) if other != host])
 
-    def _departure(self, group: Group, source: str) -> _Departure:
-        volumes = self._volumes_on(source, group)
-        targets, obstacle = self._targets(group, source), self._obstacle(group, source)
-        if obstacle == _OUT_OF_SERVICE and targets:  # `limits.restore` has its own line
-            volumes = [name for name in volumes if not self.new.limits.restore_time(source, name)]
-        return _Departure(group, source, volumes, targets, obstacle)
-
-    def _leaving(self, departure: _Departure, groups: Collection[Group]) -> Iterator[Line]:
-        if not departure.volumes:
-            return
-        if is_abandoned(self.new.limits.abandon, departure.source, departure.volumes):
-            yield self._giving_up(departure)
-        elif departure.obstacle:
-            yield self._refusal(departure, groups)
-            yield from self._drained_before_refusal(departure)
-        if self._may_move_before_reinstall(departure):
-            text = f"{departure.what} may move from {departure.source} before that, because of its new placement"
-            yield Line(text + departure.downtime, may=departure.actions(Verb.MOVE_VOLUME))
-        if not departure.obstacle:
-            yield from self._moving(departure)
-
-    def _giving_up(self, departure: _Departure) -> Line:
-        condition = "" if departure.obstacle else " if it cannot move"
-        text = f"{departure.what} on {departure.source} WILL BE GIVEN UP{condition} (limits.abandon)"
-        loss = departure.actions(Verb.GIVE_UP_VOLUME)
-        if departure.obstacle and departure.targets and departure.source not in self.unrecorded:
-            return Line(text, will=loss)
-        return Line(text, may=loss)
-
-    def _refusal(self, departure: _Departure, groups: Collection[Group]) -> Line:
-        """Announce the refusal, with one edit for all volumes that cannot leave the same host."""
-        source = departure.source
-        stuck_groups = (group for group in groups if self._loses(source, group) and self._obstacle(group, source))
-        stuck = [name for group in stuck_groups for name in self._volumes_on(source, group)]
-        edit = self._way_out(departure.group, source, stuck)
-        return Line(
-            f"{departure.what} cannot move from {source}: {departure.obstacle}, so the update will refuse. {edit}"
+    def _departure(self, group: Group, host: str) -> Departure:
+        facts = self.new.facts(host)
+        source = Source(
+            host,
+            silence="out of service" if facts is None or facts.lost or facts.hold else "",
+            hindrance="the state does not have the host" if host in self.unrecorded else "",
         )
+        no_place = None if self._targets(group, host) else _NOWHERE
+        return plan_departure(source, self._volumes_on(host, group), self.new.limits, no_place)
 
-    def _drained_before_refusal(self, departure: _Departure) -> Iterator[Line]:
-        """Name the outage of a restart. New labels are refused only when the host's node is about to get them."""
-        group, source = departure.group, departure.source
+    def _leaving(self, group: Group, source: str, groups: Collection[Group]) -> Iterator[Line]:
+        """Describe the fate of each volume. `limits.restore` has its own line."""
+        departure = self._departure(group, source)
+        yield from self._giving_up(group, departure)
+        yield from self._refusals(group, departure, groups)
+        volumes = departure.volumes(Fate.GIVEN_UP, *_REFUSED)
+        if volumes and self._may_move_before_reinstall(group, source):
+            text = f"{group.describe(volumes)} may move from {source} before that, because of its new placement"
+            yield Line(text + _downtime(group), may=_actions(group, volumes, Verb.MOVE_VOLUME))
+        if departure.volumes(Fate.MOVED) and not departure.volumes(*_REFUSED):
+            yield from self._moving(group, departure.volumes(Fate.MOVED), source)
+
+    def _giving_up(self, group: Group, departure: Departure) -> Iterator[Line]:
+        source = departure.host
+        if volumes := departure.volumes(Fate.GIVEN_UP):
+            text = f"{group.describe(volumes)} on {source} WILL BE GIVEN UP (limits.abandon)"
+            step = Line(text, _actions(group, volumes, Verb.GIVE_UP_VOLUME))
+            yield step if self._targets(group, source) and source not in self.unrecorded else step.doubting(step.will)
+        if volumes := self._abandoned(source, departure.volumes(Fate.MOVED)):
+            yield Line(_describe_risk(group, volumes, source), may=_actions(group, volumes, Verb.GIVE_UP_VOLUME))
+
+    def _abandoned(self, host: str, volumes: Iterable[str]) -> list[str]:
+        return [name for name in volumes if is_abandoned(self.new.limits.abandon, host, [name])]
+
+    def _refusals(self, group: Group, departure: Departure, groups: Collection[Group]) -> Iterator[Line]:
+        """Announce the refusals, with one edit for all volumes that cannot leave the same host."""
+        source = departure.host
+        if not (refused := departure.volumes(*_REFUSED)):
+            return
+        leaving = (self._departure(other, source) for other in groups if self._loses(source, other))
+        edit = self._way_out(group, departure.source, [name for other in leaving for name in other.volumes(*_REFUSED)])
+        for obstacle, volumes in departure.by_obstacle(*_REFUSED).items():
+            yield Line(f"{group.describe(volumes)} {obstacle.describe(source)}, so the update will refuse. {edit}")
+        # New labels are refused only when the host's node is about to get them.
         if group.consumers and source in (*self.drained, *self.repaired):
-            yield Line(f"{group.services} may {_down_while_drained(source, departure.volumes)}", may=_outage(group))
+            yield Line(f"{group.services} may {_down_while_drained(source, refused)}", may=_outage(group))
 
-    def _may_move_before_reinstall(self, departure: _Departure) -> bool:
+    def _may_move_before_reinstall(self, group: Group, source: str) -> bool:
         """Return True if the deployment may take the volumes from a host that the state does not have."""
-        if departure.source not in self.unrecorded or not departure.targets:
+        if source not in self.unrecorded or not self._targets(group, source):
             return False
-        source = self._hosts.get(departure.source, Host(departure.source))
-        return not (source.keeps and source.fits(departure.group.consumers))
+        host = self._hosts.get(source, Host(source))
+        return not (host.keeps and host.fits(group.consumers))
 
-    def _moving(self, departure: _Departure) -> Iterator[Line]:
-        group, targets, move = departure.group, departure.targets, departure.actions(Verb.MOVE_VOLUME)
+    def _moving(self, group: Group, volumes: Sequence[str], source: str) -> Iterator[Line]:
+        targets, move = self._targets(group, source), _actions(group, volumes, Verb.MOVE_VOLUME)
         target = " or ".join(sorted(targets)) if len(targets) <= 3 else "another host"
-        text = f"{departure.what} will move from {departure.source} to {target}"
+        text = f"{group.describe(volumes)} will move from {source} to {target}"
         if self.killed or self.stacks.tried is not None:
-            yield Line(f"{text}, unless the last update has moved it{departure.downtime}", may=move)
+            yield Line(f"{text}, unless the last update has moved it{_downtime(group)}", may=move)
         else:
-            yield Line(text + departure.downtime, will=move)
+            yield Line(text + _downtime(group), will=move)
         if group.consumers and {*targets} & {*self.drained, *self.erased}:
             yield Line(f"{group.services} may be down again while the new host is changed", may=_outage(group))
 
-    def _way_out(self, group: Group, source: str, stuck: Collection[str]) -> str:
+    def _way_out(self, group: Group, source: Source, stuck: Collection[str]) -> str:
         """Return the advice for volumes that cannot move. Only the update can tell whether they have backups."""
         cluster = self.new.clusters[self.cluster]
         backups = cluster.backup.volumes
-        if not backups or self._obstacle(group, source) != _OUT_OF_SERVICE or {*stuck} <= {*backups.excluded}:
-            return describe_choices([give_up([source], stuck)], self.new.limits)
-        if not all(self.new.limits.restore_time(source, name) for name in group.volumes):
-            return f"To restore a backup, run `metalswarm heal {source}`"
+        if not backups or not source.silence or {*stuck} <= {*backups.excluded}:
+            return describe_choices([give_up([source.host], stuck)], self.new.limits)
+        if not all(self.new.limits.restore_time(source.host, name) for name in group.volumes):
+            return f"To restore a backup, run `metalswarm heal {source.host}`"
         edit = placement_edit(cluster, group.consumers, self._hosts.values())
         return f"To restore its backup, {edit or 'add an active host that fits'}"
 
@@ -351,11 +323,10 @@ class VolumesUpdate:
         """Describe a group that may be on any of these hosts."""
         if losing := [host for host in hosts if self._loses(host, group)]:
             text = f"{group.describe()} may move from {names_in_short(losing)}{_DOWN}"
-            yield Line(text, may=[*named(group.volumes, Verb.MOVE_VOLUME), *_outage(group)])
+            yield Line(text, may=_actions(group, group.volumes, Verb.MOVE_VOLUME))
         for host in losing:
-            if volumes := [name for name in group.volumes if is_abandoned(self.new.limits.abandon, host, [name])]:
-                text = f"{group.describe(volumes)} on {host} WILL BE GIVEN UP if it cannot move (limits.abandon)"
-                yield Line(text, may=named(volumes, Verb.GIVE_UP_VOLUME))
+            if volumes := self._abandoned(host, group.volumes):
+                yield Line(_describe_risk(group, volumes, host), may=named(volumes, Verb.GIVE_UP_VOLUME))
         if drained := [host for host in hosts if host in (*self.drained, *self.repaired)]:
             text = f"{group.services} may be down while the host with the data is drained ({names_in_short(drained)})"
             yield Line(text, may=_outage(group))
@@ -426,8 +397,20 @@ def _gathering(group: Group, bindings: Mapping[str, Binding]) -> Line:
             may=[*moves, *_outage(group)],
         )
     sources = sorted({binding.host for binding in bindings.values()})
-    text = f"{group.describe()} will move from {', '.join(sources)} to one host{_DOWN if group.consumers else ''}"
+    text = f"{group.describe()} will move from {', '.join(sources)} to one host{_downtime(group)}"
     return Line(text, _outage(group), moves)
+
+
+def _describe_risk(group: Group, volumes: Sequence[str], host: str) -> str:
+    return f"{group.describe(volumes)} on {host} WILL BE GIVEN UP if it cannot move (limits.abandon)"
+
+
+def _downtime(group: Group) -> str:
+    return _DOWN if group.consumers else ""
+
+
+def _actions(group: Group, volumes: Iterable[str], verb: Verb) -> list[Action]:
+    return [*named(volumes, verb), *_outage(group)]
 
 
 def _down_while_drained(host: str, volumes: Sequence[str]) -> str:

@@ -1,16 +1,17 @@
 """Placing of a group of volumes on one host that fits, or the refusal to lose them."""
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
+from itertools import chain
 
-from metalswarm.compose.services.volumes import is_pin
 from metalswarm.context import Context
 from metalswarm.errors import PlanRefused
 from metalswarm.machine.fencing import refuse_running
 from metalswarm.model.volume import Binding
 from metalswarm.swarm.image_supply.prefetch import image_before_move
 from metalswarm.volumes.backups.restorable import find_backups
-from metalswarm.volumes.decisions.doubts import Doubt, give_up, is_abandoned
+from metalswarm.volumes.decisions.departure import Departure, Fate, Obstacle, Source, plan_departure
+from metalswarm.volumes.decisions.doubts import Doubt, give_up
 from metalswarm.volumes.decisions.locate import fall_back_choices, older_copies
 from metalswarm.volumes.decisions.pinning import placement_edit
 from metalswarm.volumes.decisions.plan import choose_hosts
@@ -27,7 +28,7 @@ from metalswarm.volumes.stock.copies import Volume
 from metalswarm.volumes.updating.binding import restart, start_copy
 from metalswarm.wait import Pending
 
-_NOWHERE = (
+_NOWHERE = Obstacle(
     "no other active host meets the placement and has room for the services",
     "add such a host to the cluster, or undo the change",
 )
@@ -41,74 +42,65 @@ def _by_host(seen: SwarmVolumes, group: Group) -> dict[str, list[str]]:
     return found
 
 
-def _cannot_move(
-    ctx: Context, census: Census, group: Group, volumes: Sequence[str], host: str, why: str, cure: str
-) -> list[Doubt]:
-    """Return the doubt about those of the volumes that the settings do not give up."""
-    kept = [name for name in volumes if not is_abandoned(ctx.fleet.limits.abandon, host, [name])]
-    older = [] if host in census.stocks else [one for name in kept for one in older_copies(census, name)]
-    choices = [each for one in older for each in fall_back_choices(one.volume, [one], [host])]
-    why, what = f"cannot move from {host}: {why}", group.describe(kept)
-    return [Doubt(why, cure, (host,), (*choices, give_up([host], kept)), tuple(older), what=what)] if kept else []
+def _departure(ctx: Context, now: Review, volumes: Sequence[str], host: str, no_place: Obstacle | None) -> Departure:
+    census = now.census
+    source = Source(
+        host,
+        silence=census.silent.get(host, ""),
+        hindrance="" if census.is_running(host) else "its Docker Engine is down",
+        remote=[name for name in volumes if census.is_remote(name, [host])],
+        absent=[name for name in volumes if not census.usable(name, host)],
+        doubted=[name for name in volumes if name in now.doubts],
+    )
+    return plan_departure(source, volumes, ctx.fleet.limits, no_place)
 
 
-def _restorable(ctx: Context, census: Census, volumes: Sequence[str], host: str) -> dict[str, str]:
-    """Return the times in `limits.restore`, by volume. No backup replaces the data of a host that answers."""
-    times = {name: ctx.fleet.limits.restore_time(host, name) for name in volumes if host in census.silent}
-    return {name: time for name, time in times.items() if time}
-
-
-def _unreachable(record: Record, now: Review, group: Group, volumes: Sequence[str], host: str) -> list[Doubt]:
-    """Return the doubts about the volumes of a silent host, for which the settings have made no choice."""
-    ctx, census = record.ctx, now.census
-    undecided = {
-        name: now.seen.bindings[name]
-        for name in volumes
-        if not (ctx.fleet.limits.restore_time(host, name) or is_abandoned(ctx.fleet.limits.abandon, host, [name]))
-    }
-    backups = find_backups(ctx, record.cluster, undecided)
-    saved = tuple(backups.newest)
-    unsaved = [name for name in undecided if name not in saved]
-    why = f"the host is {census.silent[host]}"
-    doubts = _cannot_move(ctx, census, group, unsaved, host, why + backups.caveat(host), _bring_back(host))
-    if saved:
-        cure = f"{_bring_back(host)}. To restore a backup instead, run `metalswarm heal {host}`"
-        doubts = [replace(doubt, cure=cure) for doubt in doubts]
-        doubts.append(Doubt(f"cannot move from {host}: {why}", cure, (host,), (), what=group.describe(saved)))
+def _doubts(record: Record, now: Review, group: Group, departure: Departure) -> list[Doubt]:
+    """Return the doubts about the volumes that can neither move nor be restored, and are not given up."""
+    doubts = [now.doubts[name] for name in departure.source.doubted]
+    for obstacle, volumes in departure.by_obstacle(Fate.REFUSED).items():
+        if departure.source.silence:
+            doubts += _unreachable(record, now, group, volumes, departure.host, obstacle)
+        else:
+            doubts.append(_cannot_move(now.census, group, volumes, departure.host, obstacle))
     return doubts
 
 
-def _bring_back(host: str) -> str:
-    return f"bring {host} back for one update, in the inventory and in service"
+def _cannot_move(census: Census, group: Group, volumes: Sequence[str], host: str, obstacle: Obstacle) -> Doubt:
+    older = () if host in census.stocks else tuple(copy for name in volumes for copy in older_copies(census, name))
+    fall_backs = (choice for copy in older for choice in fall_back_choices(copy.volume, [copy], [host]))
+    choices = (*fall_backs, give_up([host], volumes))
+    return Doubt(obstacle.describe(host), obstacle.cure, (host,), choices, older, what=group.describe(volumes))
+
+
+def _unreachable(
+    record: Record, now: Review, group: Group, volumes: Sequence[str], host: str, obstacle: Obstacle
+) -> Iterator[Doubt]:
+    """Yield the doubts about the volumes of a silent host. No doubt offers to give up a volume that has a backup."""
+    backups = find_backups(record.ctx, record.cluster, {name: now.seen.bindings[name] for name in volumes})
+    cure = obstacle.cure
+    if saved := tuple(backups.newest):
+        cure += f". To restore a backup instead, run `metalswarm heal {host}`"
+    if unsaved := [name for name in volumes if name not in saved]:
+        yield _cannot_move(now.census, group, unsaved, host, Obstacle(obstacle.why + backups.caveat(host), cure))
+    if saved:
+        yield Doubt(obstacle.describe(host), cure, (host,), (), what=group.describe(saved))
 
 
 def _no_place_to_restore(record: Record, group: Group, source: str, hosts: Sequence[Host]) -> Doubt:
-    why, cure = _NOWHERE
-    others = [host for host in hosts if host.name != source]
+    cure, others = _NOWHERE.cure, [host for host in hosts if host.name != source]
     if edit := placement_edit(record.ctx.fleet.clusters[record.cluster], group.consumers, others):
         cure = f"{edit}; or add a host that meets it"
-    return Doubt(f"cannot be restored: {why}", cure, (source,), (), what=group.describe())
+    return Doubt(f"cannot be restored: {_NOWHERE.why}", cure, (source,), (), what=group.describe())
 
 
-def _readable(
-    record: Record, now: Review, group: Group, volumes: Sequence[str], host: str
-) -> tuple[list[str], list[Doubt]]:
-    """Return the volumes that can be copied from a host, and the doubts about the others."""
-    census, doubts = now.census, [now.doubts[name] for name in volumes if name in now.doubts]
-    volumes = [name for name in volumes if name not in now.doubts]
-    ctx = record.ctx
-    if host in census.silent:
-        return [], doubts + _unreachable(record, now, group, volumes, host)
-    if not census.is_running(host):
-        return [], doubts + _cannot_move(
-            ctx, census, group, volumes, host, "its Docker Engine is down", _bring_back(host)
-        )
-    remote = [name for name in volumes if census.is_remote(name, [host])]
-    pins = [name for name in volumes if is_pin(name)]
-    for names, why in ((remote, "it has mount options or another driver"), (pins, "it stands for bind mounts")):
-        cure = "undo the change, or copy the files to the other hosts yourself"
-        doubts += _cannot_move(ctx, census, group, names, host, why, cure)
-    return [name for name in volumes if name not in pins and census.usable(name, host)], doubts
+def _restore_times(ctx: Context, departures: Sequence[Departure]) -> dict[str, str]:
+    """Return the times in `limits.restore`, by volume."""
+    return {
+        name: ctx.fleet.limits.restore_time(departure.host, name)
+        for departure in departures
+        for name in departure.volumes(Fate.RESTORED)
+    }
 
 
 def stranded(record: Record, now: Review, group: Group, *, leaving: str = "") -> list[Doubt]:
@@ -123,10 +115,10 @@ def stranded(record: Record, now: Review, group: Group, *, leaving: str = "") ->
     for source, volumes in _by_host(seen, group).items():
         targets = choose_hosts(group, seen.bindings, hosts, leaving="" if source in staying else source)
         if source not in staying or not targets:
-            readable, doubts = _readable(record, now, group, volumes, source)
-            if not targets and _restorable(ctx, now.census, volumes, source):
-                doubts.append(_no_place_to_restore(record, group, source, hosts))
-            found += doubts + ([] if targets else _cannot_move(ctx, now.census, group, readable, source, *_NOWHERE))
+            departure = _departure(ctx, now, volumes, source, None if targets else _NOWHERE)
+            found += _doubts(record, now, group, departure)
+            if departure.volumes(Fate.NOT_RESTORED):
+                found.append(_no_place_to_restore(record, group, source, hosts))
     return found
 
 
@@ -150,12 +142,13 @@ def misplaced(record: Record, now: Review, *, changing: str = "") -> set[str]:
 
 def prepare_restores(record: Record, now: Review, groups: Sequence[Group]) -> None:
     """Fence the evicted hosts whose volumes this update restores, or refuse it before it changes their cluster."""
-    times: dict[str, str] = {}
-    for group in groups:
-        for host, volumes in _by_host(now.seen, group).items():
-            if (facts := record.ctx.fleet.facts(host)) and facts.given_up:
-                times |= _restorable(record.ctx, now.census, volumes, host)
-    if times:
+    departures = [
+        _departure(record.ctx, now, volumes, host, None)
+        for group in groups
+        for host, volumes in _by_host(now.seen, group).items()
+        if (facts := record.ctx.fleet.facts(host)) and facts.given_up
+    ]
+    if times := _restore_times(record.ctx, departures):
         prepare_restore(record, times)
 
 
@@ -185,8 +178,7 @@ def _relocate(record: Record, now: Review, seen: SwarmVolumes, group: Group, tar
     homes = _by_host(seen, group)
     if reason := _reason_to_wait(record.ctx, now.census, homes, targets):
         return Pending(f"{group.describe()}: {reason}")
-    sources = [_read_source(record, now, group, volumes, host) for host, volumes in homes.items()]
-    return _Relocation(record, seen, now.census, group, sources).to_one_of(targets)
+    return _Relocation(record, now, seen, group).to_one_of(targets)
 
 
 def _reason_to_wait(ctx: Context, census: Census, homes: Collection[str], targets: Sequence[Host]) -> str:
@@ -201,43 +193,18 @@ def _reason_to_wait(ctx: Context, census: Census, homes: Collection[str], target
 
 
 @dataclass(frozen=True)
-class _Source:
-    """A host with volumes of a group, and how they can leave it.
-
-    :ivar movable: volumes that can be copied from it.
-    :ivar restorable: time of the backup in `limits.restore`, by volume.
-    :ivar doubts: about the volumes that can neither move nor be restored, and are not given up.
-    """
-
-    host: str
-    movable: Sequence[str]
-    restorable: Mapping[str, str]
-    doubts: Sequence[Doubt]
-
-
-def _read_source(record: Record, now: Review, group: Group, volumes: Sequence[str], host: str) -> _Source:
-    movable, doubts = _readable(record, now, group, volumes, host)
-    return _Source(host, movable, _restorable(record.ctx, now.census, volumes, host), doubts)
-
-
-def _restore_times(sources: Sequence[_Source]) -> dict[str, str]:
-    return {volume: time for source in sources for volume, time in source.restorable.items()}
-
-
-@dataclass(frozen=True)
 class _Relocation:
     """A group that needs another host. Each of its volumes is moved, restored from a backup, or given up."""
 
     record: Record
+    now: Review
     seen: SwarmVolumes
-    census: Census
     group: Group
-    sources: Sequence[_Source]
 
     def to_one_of(self, targets: Sequence[Host]) -> Pending | None:
         obstacles = []
         for target in self._fall_back_hosts_first(targets):
-            refuse(self._ctx, [doubt for source in self._sources_for(target) for doubt in source.doubts])
+            self._refuse(self._departures(to=target.name))
             if not target.takes:
                 return Pending(f"{self.group.describe()}: {target.name} is not ready yet")
             obstacle = self._obstacle(target)
@@ -255,53 +222,60 @@ class _Relocation:
     def _ctx(self) -> Context:
         return self.record.ctx
 
+    @property
+    def _census(self) -> Census:
+        return self.now.census
+
     def _fall_back_hosts_first(self, targets: Sequence[Host]) -> list[Host]:
         """Prefer the hosts with an older copy that `limits.fall_back` names."""
-        older = (copy for volume in self.group.volumes for copy in older_copies(self.census, volume))
+        older = (copy for volume in self.group.volumes for copy in older_copies(self._census, volume))
         chosen = {copy.host for copy in older if _is_chosen(self._ctx, copy)}
         return sorted(targets, key=lambda target: target.name not in chosen)
 
-    def _sources_for(self, target: Host) -> list[_Source]:
-        return [source for source in self.sources if source.host != target.name]
+    def _departures(self, *, to: str = "", no_place: Obstacle | None = None) -> list[Departure]:
+        homes = _by_host(self.seen, self.group).items()
+        return [_departure(self._ctx, self.now, volumes, host, no_place) for host, volumes in homes if host != to]
+
+    def _refuse(self, departures: Sequence[Departure]) -> None:
+        doubts = (_doubts(self.record, self.now, self.group, departure) for departure in departures)
+        refuse(self._ctx, [*chain.from_iterable(doubts)])
 
     def _obstacle(self, target: Host) -> str:
         """Return why a host cannot receive the data, or an empty string."""
-        sources = self._sources_for(target)
-        for source in sources:
-            if not source.movable:
+        departures = self._departures(to=target.name)
+        for departure in departures:
+            if not (moved := departure.volumes(Fate.MOVED)):
                 continue
-            if obstacle := find_obstacle(self._ctx, self.seen, self.census, source.movable, source.host, target.name):
+            if obstacle := find_obstacle(self._ctx, self.seen, self._census, moved, departure.host, target.name):
                 return obstacle
-        return _restore_obstacle(self._ctx, self.census, list(_restore_times(sources)), target.name)
+        return _restore_obstacle(self._ctx, self._census, list(_restore_times(self._ctx, departures)), target.name)
 
     def _bring_data_to(self, target: Host) -> None:
         assert target.node is not None
-        sources = self._sources_for(target)
-        _supply_images(self._ctx, self.seen, self.census, self.group, target)
-        for source in sources:
-            if source.movable:
-                move(self.record, self.census, self.group, source.movable, target.node)
-        if times := _restore_times(sources):
+        departures = self._departures(to=target.name)
+        _supply_images(self._ctx, self.seen, self._census, self.group, target)
+        for departure in departures:
+            if moved := departure.volumes(Fate.MOVED):
+                move(self.record, self._census, self.group, moved, target.node)
+        if times := _restore_times(self._ctx, departures):
             restore_lost(self.record, self.group, times, target.node)
-        _give_up_rest(self.record, self.census, self.group, target)
+        _give_up_rest(self.record, self._census, self.group, target)
 
     def _refuse_unless_given_up(self, obstacles: Sequence[str]) -> None:
         """Refuse to go on when no host can receive the data, unless the settings give up all of it."""
-        why, cure = _NOWHERE
+        no_place = _NOWHERE
         if obstacles:
-            why, cure = "; ".join(dict.fromkeys(obstacles)), "correct that, or undo the change"
-        doubts: list[Doubt] = []
-        for source in self.sources:
-            doubts += source.doubts
-            doubts += _cannot_move(self._ctx, self.census, self.group, source.movable, source.host, why, cure)
-        refuse(self._ctx, doubts)
-        if waiting := _restore_times(self.sources):
-            raise PlanRefused(f"{self.group.describe(waiting)} cannot be restored: {why}", next_step=cure)
+            no_place = Obstacle("; ".join(dict.fromkeys(obstacles)), "correct that, or undo the change")
+        departures = self._departures(no_place=no_place)
+        self._refuse(departures)
+        if waiting := [name for departure in departures for name in departure.volumes(Fate.NOT_RESTORED)]:
+            what = f"{self.group.describe(waiting)} cannot be restored: {no_place.why}"
+            raise PlanRefused(what, next_step=no_place.cure)
 
     def _start_without_data_on(self, target: Host) -> None:
-        if self.census.is_running(target.name):
-            _supply_images(self._ctx, self.seen, self.census, self.group, target)
-        _give_up_rest(self.record, self.census, self.group, target)
+        if self._census.is_running(target.name):
+            _supply_images(self._ctx, self.seen, self._census, self.group, target)
+        _give_up_rest(self.record, self._census, self.group, target)
 
 
 def _supply_images(ctx: Context, seen: SwarmVolumes, census: Census, group: Group, target: Host) -> None:

@@ -104,3 +104,37 @@ def test_pinned_services_on_two_hosts_are_not_promised_a_move(tmp_path):
     stacks = StacksUpdate(pinned(), pinned(**{"metalswarm.stays-with": "shop_a.pinned"}))
     (line,) = VolumesUpdate(fleet, fleet, "blue", stacks, known).lines()
     assert "have directories on n1, n2, which do not move. The update refuses" in line
+
+
+PIN = "shop_db.pinned"
+
+
+@pytest.fixture
+def pinned_lines(tmp_path):
+    """Preview the reinstall of n2, which has the volume of a service that also has a pin."""
+
+    def pinned_lines(pin_host, *abandon, **hosts):
+        old = small_fleet(tmp_path)
+        new = small_fleet(tmp_path, {**document(), "limits": {"abandon": [*abandon]}}, **hosts)
+        stacks = StacksUpdate(*[plans(labels={"metalswarm.pinned": "true"})] * 2)
+        known = Known(digest_members(old, "blue"), {"shop_data": "n2", PIN: pin_host})
+        update = VolumesUpdate(old, new, "blue", stacks, known, erased=["n2"])
+        return [line for line in update.lines() if "from n2" in line or "on n2 WILL" in line]
+
+    return pinned_lines
+
+
+def test_the_refusal_of_a_pin_does_not_advise_to_give_up_a_volume_that_can_move(pinned_lines):
+    (line,) = pinned_lines("n2")
+    assert line.startswith(f"volume {PIN} of service shop_db cannot move from n2: bind mounts do not move")
+    assert f"`limits.abandon: [n2/{PIN}]`" in line
+
+
+def test_a_volume_moves_beside_a_pin_that_is_given_up(pinned_lines):
+    promised = {str(action) for line in pinned_lines("n2", f"n2/{PIN}") for action in line.will}
+    assert promised == {f": give up volume {PIN}", ": move volume shop_data", ": outage shop_db"}
+
+
+def test_a_volume_moves_to_the_host_of_its_pin_or_nowhere(pinned_lines):
+    assert pinned_lines("n1")[-1] == f"{WHAT} will move from n2 to n1, {DOWN}"
+    assert "will refuse" in pinned_lines("n1", n1={"hold": "repair"})[-1]
