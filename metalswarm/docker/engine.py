@@ -33,6 +33,7 @@ from metalswarm.docker.networks import changes_networks, refuse_cut_off
 from metalswarm.docker.package import RUNTIME_RULE, ensure_package, refuse_own_command, renew_runtime
 from metalswarm.docker.packet_filter import find_lost_rules, restore_forwarding
 from metalswarm.docker.records import erase_container_records, remove_stopped_tasks
+from metalswarm.docker.restart import EngineFacts, plan_restart
 from metalswarm.docker.runtime import refuse_bypass
 from metalswarm.docker.spec import RENEW_BEFORE_DAYS, TLS_PORT, EngineResult, EngineSpec
 from metalswarm.docker.store import ImageStore, requested_store
@@ -244,17 +245,20 @@ def _configured(
     )
     # The engine may have read a file that was changed by hand.
     drifted = files != [configuration, unit]
-    reasons = restart_reasons(before, now) or (("files were changed by hand",) if drifted else ())
-    if not reasons and working.serves and find_lost_rules(ssh):
-        reasons = ("its firewall rules were removed",)
-    repairs = bool(reasons) and not restart_reasons(before, now)
-    if accepts_hosts(before, authorities):
-        reasons = (*reasons, "it accepts the certificates of hosts")
+    changes = restart_reasons(before, now)
+    engine = EngineFacts(
+        changes,
+        edited="" if changes or not drifted else "daemon.json" if files[0] != configuration else paths.DROP_IN,
+        lacks_rules=bool(working.serves and not (changes or drifted) and find_lost_rules(ssh)),
+        accepts_hosts=accepts_hosts(before, authorities),
+        runs=working.serves,
+    )
+    reasons, restart = engine.reasons, plan_restart(engine)
     now = replace(now, ahead=spec.ahead and (bool(reasons) or is_ahead(before)))
-    if reasons:
+    if restart:
         # Before the files are written: a restart during this wait must still use the old ones.
         why = f"engine restart: {', '.join(reasons)}"
-        working.begin(Repair(why) if repairs else Restart(why))
+        working.begin(Repair(why) if engine.needs_only_repair else Restart(why))
     ssh.write_all(tls_files)
     if drifted and before is not None:
         ssh.remove(paths.STARTED)
@@ -265,7 +269,7 @@ def _configured(
     deadline = run.deadline(deadlines.engine)
     if not working.serves:
         forget_failure(ssh, paths.UNIT, paths.SOCKET)
-    elif reasons:
+    if restart:
         run.record(Action(Verb.RESTART_ENGINE, spec.host))
     if reasons and _package_of(before) != package:
         # A socket whose unit file was replaced by another package stays active, but no longer listens.

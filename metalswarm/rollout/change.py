@@ -8,6 +8,7 @@ from typing import Any
 
 from metalswarm.actions import Action, Line, Verb
 from metalswarm.cluster.hooks import HookChange
+from metalswarm.docker.restart import EngineFacts, plan_restart
 from metalswarm.docker.spec import describe_fixes
 from metalswarm.machine.plan import DiskLoss
 from metalswarm.settings.sections.installation import InstallSpec
@@ -82,14 +83,11 @@ class Installed:
     storage: str = ""
 
 
-_ENGINE = (
-    ("ca", "new CA"),
-    ("renewal_due", "new certificate"),
-    ("floating", "the floating address in its certificate changes"),
-    ("lost_rules", "lost firewall rules"),
-    ("edited", "daemon.json was changed by hand"),
-    ("refuses_hosts", "to refuse the certificates of hosts"),
-)
+_CERTIFICATE = {
+    "ca": "new CA",
+    "renewal_due": "new certificate",
+    "floating": "the floating address in its certificate changes",
+}
 
 
 def disruptions(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection[str]) -> tuple[Line, ...]:
@@ -98,22 +96,20 @@ def disruptions(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection
     :param old: outputs of the resource.
     :param keys: its disruptive inputs and drifted outputs that change.
     """
-    lines = (_engine_restart(old, new, keys), _consul_restart(old, new, keys), _rejoin(old, new))
+    lines = (plan_restart(_recorded_engine(old, new, keys)), _consul_restart(old, new, keys), _rejoin(old, new))
     return tuple(line for line in lines if line)
 
 
-def _engine_restart(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection[str]) -> Line | None:
-    reasons = [*_edits_of_engine(old, new, keys), *(text for key, text in _ENGINE if key in keys)]
-    if "fixes" in keys:
-        reasons.append(f"fixes: {describe_fixes(old['fixes'])}")
-    if "engine_version" in old and _new_address(old, new).text and not new.get("keep"):
-        reasons.append("certificate for its new address")
-    if "reconfigured" in keys:
-        reasons.append("unless an unfinished update has left it as wanted")
-    if not reasons:
-        return None
-    line = Line(f"Docker Engine restarts ({'; '.join(reasons)})", [Action(Verb.RESTART_ENGINE)])
-    return line.doubting(line.will) if "reconfigured" in keys else line
+def _recorded_engine(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection[str]) -> EngineFacts:
+    return EngineFacts(
+        [*_edits_of_engine(old, new, keys)],
+        edited="daemon.json" if "edited" in keys else "",
+        lacks_rules="lost_rules" in keys,
+        accepts_hosts="refuses_hosts" in keys,
+        runs=old.get("running", True) or None,  # somebody may have started it since the refresh
+        may_be_current="reconfigured" in keys,
+        is_kept=bool(new.get("keep")),
+    )
 
 
 def _edits_of_engine(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection[str]) -> Iterator[str]:
@@ -125,6 +121,12 @@ def _edits_of_engine(old: Mapping[str, Any], new: Mapping[str, Any], keys: Colle
         before, after = old.get("daemon") or {}, new["daemon"]
         changed = sorted(key for key in {*before, *after} if before.get(key) != after.get(key))
         yield f"daemon.json: {', '.join(changed)}"
+    yield from (text for key, text in _CERTIFICATE.items() if key in keys)
+    if "fixes" in keys:
+        yield f"fixes: {describe_fixes(old['fixes'])}"
+    was, will = ((props.get("access") or {}).get("outer") or "" for props in (old, new))
+    if "engine_version" in old and (_new_address(old, new).text or was != will):
+        yield "certificate for its new address"
 
 
 def _installed_version_stays(old: Mapping[str, Any], new: Mapping[str, Any]) -> bool:

@@ -142,7 +142,7 @@ def test_an_engine_that_accepts_hosts_restarts_once(rack: Rack, first: EngineRes
     ssh.write(AUTHORITIES, trusted(SEED, "blue", 1), mode=0o644)
     ssh.run(["systemctl", "restart", UNIT])
     assert observe_engine(rack.ctx, rack.access("n1")).accepts_hosts
-    assert rack.engine("n1").restarted == ("it accepts the certificates of hosts",)
+    assert rack.engine("n1").restarted == ("to refuse the certificates of hosts",)
     assert not observe_engine(rack.ctx, rack.access("n1")).accepts_hosts
     assert rack.engine("n1").restarted == ()
 

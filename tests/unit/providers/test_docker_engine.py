@@ -251,3 +251,26 @@ def test_only_fixes_that_the_preview_names_are_installed(inputs, born, act) -> N
     updated = arriving(PROVIDER.update("x", refreshed, inputs).outs)
     assert ensure.call_args.args[1].installs_fixes
     assert not PROVIDER.diff("x", updated, inputs).changes
+
+
+def interruptions(olds, news):
+    process.preview = Preview()
+    assert PROVIDER.diff("x", olds, news).changes
+    (change,) = process.preview._changes.values()
+    return change.disrupts
+
+
+@pytest.mark.parametrize("was_kept", [False, True])
+def test_no_restart_is_announced_for_an_engine_that_is_kept(inputs, born, was_kept) -> None:
+    assert interruptions({**born, "keep": was_kept}, {**inputs, "keep": True, "daemon": {"mtu": 1400}}) == ()
+
+
+def test_an_engine_that_was_stopped_at_the_refresh_may_only_start(inputs, born) -> None:
+    (step,) = interruptions({**born, "running": False}, {**inputs, "ca": 2})
+    assert (step, len(step.will), len(step.may)) == ("Docker Engine restarts (new CA)", 0, 1)
+
+
+def test_a_new_address_outside_the_private_network_restarts_the_engine(inputs, born) -> None:
+    olds = {**born, "access": {**born["access"], "outer": "192.0.2.1"}}
+    news = {**inputs, "access": {**inputs["access"], "outer": "192.0.2.2"}}
+    assert interruptions(olds, news) == ("Docker Engine restarts (certificate for its new address)",)
