@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence, Set
 
 from metalswarm.compose.deployment import Deployment
-from metalswarm.compose.services.min_replicas import minimums_in
+from metalswarm.compose.services.min_replicas import minimums_in, plan_guard
 from metalswarm.compose.syntax.service import declared_service
 from metalswarm.context import Context
 from metalswarm.deployment.drift import is_as_recorded
@@ -103,9 +103,8 @@ class ReleaseGuard:
         serving = (task for task in swarm.tasks_of(service.name) if task.is_serving)
         called_running = {swarm.node_hosts.get(task.node, "") for task in serving}
         kept = _kept_after_scaling(service, wanted.scale, healthy, called_running)
-        restarts = bool(staying & self._replaced(service, swarm))
-        stops_a_replica = restarts or staying != working or kept < len(healthy)
-        return stops_a_replica and kept - int(restarts) < count.minimum
+        replaces, removes = bool(staying & self._replaced(service, swarm)), staying != working or kept < len(healthy)
+        return plan_guard(service.name, count.minimum, replaces=replaces, removes=removes, kept=kept) is not None
 
     def _replaced(self, service: Service, swarm: Snapshot) -> set[str]:
         """Return the hosts whose task is not known to have the wanted version, as it has after a failed release."""

@@ -166,7 +166,8 @@ def test_a_failed_release_can_be_taken_back_but_not_followed_by_another(user):
     user.fails("pg-version crashing; up")
     assert len(healthy_hosts(user.world)) == 2
     assert "first go back to the files" in user.fails("pg-version; up")
-    user.succeeds("revert; up")
+    assert "data_pg must leave 2 healthy replicas" in preview(user, "revert")
+    user.succeeds("up")
     assert images(user) == dict.fromkeys(WORKERS, "pg:1")
 
 

@@ -9,9 +9,10 @@ from metalswarm.actions import Action, Line, Verb, named
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.previews.recorded import recorded_service, recorded_services
 from metalswarm.compose.previews.sites import Site, describe_outage, describe_removal, sites_in
-from metalswarm.compose.services.min_replicas import describe_hosts, describe_release
+from metalswarm.compose.services.min_replicas import describe_hosts, describe_recreation, plan_guard
 from metalswarm.compose.services.routes import NETWORK
 from metalswarm.compose.services.schedules import describe_schedule
+from metalswarm.compose.services.trials import plan_trial
 from metalswarm.compose.syntax.names import WORKLOADS
 from metalswarm.model.labels import SCHEDULE_LABEL, STAYS_WITH
 from metalswarm.model.service import Service
@@ -78,10 +79,13 @@ class StacksUpdate:
                 yield Line(f"volume {volume} keeps its old options on hosts that have it, until you remove it there")
 
     def _guarded_releases(self) -> Iterator[Line]:
-        moved = [service.name for service in self._kept_services if service.may_lose_tasks]
-        for service, minimum in _minimums(self.now).items():
-            if service in {*self.restarted, *self.drifted, *moved}:
-                yield Line(describe_release(service, minimum, is_recreated=service in self.recreated))
+        replaced = {*self.restarted, *self._unsettled}
+        thinned = {service.name for service in self._kept_services if service.may_lose_tasks}
+        for name, minimum in _minimums(self.now).items():
+            if name in self.recreated:
+                yield Line(describe_recreation(name))
+            elif step := plan_guard(name, minimum, replaces=name in replaced, removes=name in thinned):
+                yield step
 
     def guarded_hosts(self) -> Iterator[Line]:
         """Describe what the hosts of services with a minimum wait for. A host may change before the deployment."""
@@ -150,12 +154,23 @@ class StacksUpdate:
             yield from (Line(text) for text in self.now[stack].get("built", ()) if text not in earlier)
 
     def _trials(self) -> Iterator[Line]:
-        """Describe the tasks that try new containers. After a failure or a change by hand, the old ones are unknown."""
-        unknown = {*self.drifted, *(name for stack in self.unfinished for name in self._services_of(stack))}
-        candidates = unknown | self.restarted
-        for service in self._kept_services:
-            if service.name in candidates and service.allows_trial:
-                yield Line(service.describe_trial(is_known=not (service.name in unknown or service.may_be_current)))
+        kept = {service.name: service for service in self._kept_services}
+        for name, settings in sorted(self._new["services"].items()):
+            service, step = kept.get(name), None
+            if NETWORK not in settings["networks"]:
+                continue
+            if name in self._unsettled:
+                has_new_ports = service.has_new_ports if service else None
+                step = plan_trial(recorded_service(name, settings), has_new_ports=has_new_ports)
+            elif service:
+                step = service.trial
+            if step:
+                yield step
+
+    @cached_property
+    def _unsettled(self) -> set[str]:
+        """Services whose present tasks are not known, after a failure or a change by hand."""
+        return {*self.drifted, *(name for stack in self.unfinished for name in self._services_of(stack))}
 
     def _services_of(self, stack: str) -> Collection[str]:
         return self.now.get(stack, {}).get("services") or ()
@@ -365,10 +380,27 @@ class _Service:
         return bool(was) and bool(will) and was != will and not (self._idle or self._next.is_job)
 
     @property
-    def allows_trial(self) -> bool:
-        """True if the proxy reaches its tasks, and two versions may run at once."""
-        is_routed = all(NETWORK in side["networks"] for side in (self.was, self.will))
-        return is_routed and self._next.starts_first and not self._idle
+    def has_new_container(self) -> bool | None:
+        """None if the plans do not tell whether the deployment will find running tasks with other containers."""
+        if not (self._restarts or self.is_recreated):
+            return False
+        differs = any(not key.startswith(_OUTSIDE_CONTAINERS) for key in self.keys)
+        return True if differs and not (self.is_recreated or self.may_be_current) else None
+
+    @property
+    def has_new_ports(self) -> bool | None:
+        """None if its labels change, of which a plan has only a digest."""
+        return None if "deploy.labels" in self.keys else False
+
+    @property
+    def trial(self) -> Line | None:
+        is_reached = NETWORK in self.was["networks"] and not self._idle
+        return plan_trial(
+            self._next,
+            is_reached=is_reached,
+            has_new_container=self.has_new_container,
+            has_new_ports=self.has_new_ports,
+        )
 
     @property
     def may_be_current(self) -> bool:
@@ -383,12 +415,6 @@ class _Service:
         return Line(
             text + ("; its tasks stay if they already have these defaults" if self._restarts else ""), may=actions
         )
-
-    def describe_trial(self, *, is_known: bool) -> str:
-        has_new_container = any(not key.startswith(_OUTSIDE_CONTAINERS) for key in self.keys)
-        runs = "runs" if is_known and has_new_container and not self.is_recreated else "may run"
-        requests = ", and gets all requests if the port in the labels changes" if "deploy.labels" in self.keys else ""
-        return f"a trial task of service {self.name} {runs} first, with its volumes and secrets{requests}"
 
     def describe_interruption(self, sites: Mapping[str, Site]) -> str:
         if self._next.is_job:

@@ -1,8 +1,9 @@
-"""The label with which a service keeps a number of healthy replicas: its rules, and its lines in a preview."""
+"""The label with which a service keeps a number of healthy replicas: its rules, and the steps that keep it."""
 
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
+from metalswarm.actions import Line
 from metalswarm.compose.services.volumes import UPDATE_KEYS, exclusive_mounts, mounts_in
 from metalswarm.compose.syntax.service import declared_services
 from metalswarm.model.labels import MIN_REPLICAS
@@ -89,13 +90,23 @@ def _check_pace(service: CheckedService, key: str) -> None:
         service.refuse(("deploy", key, "max_failure_ratio"), what, "0", value=settings["max_failure_ratio"])
 
 
-def describe_release(service: str, minimum: int, *, is_recreated: bool) -> str:
-    if is_recreated:
-        return (
-            f"service {service} would lose all replicas at once, so the update will refuse. To accept that, remove "
-            f"{MIN_REPLICAS} for this update"
-        )
+def describe_recreation(service: str) -> str:
     return (
+        f"service {service} would lose all replicas at once, so the update will refuse. To accept that, remove "
+        f"{MIN_REPLICAS} for this update"
+    )
+
+
+def plan_guard(service: str, minimum: int, *, replaces: bool, removes: bool, kept: int | None = None) -> Line | None:
+    """Return the wait before a release that may leave too few healthy replicas, or None.
+
+    :param replaces: the release may stop replicas one at a time, for new tasks.
+    :param removes: it may stop some at once, for new constraints or a lower number of replicas.
+    :param kept: healthy replicas that are certain to stay after that; None if they are not known, as in a preview.
+    """
+    if not (replaces or removes) or (kept is not None and kept - int(replaces) >= minimum):
+        return None
+    return Line(
         f"the release of service {service} must leave {healthy_replicas(minimum)} at every moment; it waits for "
         "that, or fails before it stops one"
     )

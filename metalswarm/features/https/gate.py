@@ -9,6 +9,7 @@ from threading import Event
 from metalswarm.advice import Problem
 from metalswarm.compose.deployment import Deployment
 from metalswarm.compose.services.routes import is_routed, service_labels
+from metalswarm.compose.services.trials import plan_trial
 from metalswarm.compose.syntax.service import declared_service
 from metalswarm.context import Context
 from metalswarm.deployment.deploy import read_stacks
@@ -138,9 +139,9 @@ class RouteGate:
         return {name: candidate for name, candidate in candidates.items() if candidate}
 
     def _candidate(self, current: Service, service: Entry) -> Candidate | None:
-        labels, may_run_twice = deploy_labels(service), declared_service(current.name, service).starts_first
+        labels, wanted = deploy_labels(service), declared_service(current.name, service)
         former, ports = ({*declared_ports(given).values()} for given in (current.labels, labels))
-        if not (is_enabled(current.labels) and ports and (may_run_twice or ports - former)):
+        if not (is_enabled(current.labels) and ports and (plan_trial(wanted) or ports - former)):
             return None
         if not (tasks := [*filter(proxy_address, self._probes.serving_tasks(current.name))][:_ASKED_TASKS]):
             return None
@@ -154,7 +155,7 @@ class RouteGate:
         open_ports = wait_until(what, probe, deadline=deadline, next_step=CHECK_PROXIES)
         if not open_ports & former:
             return None
-        return Candidate(current, tasks[0], labels, open_ports, may_run_twice)
+        return Candidate(current, tasks[0], labels, open_ports, wanted)
 
     def _create_trials(self, stage: Deployment, candidates: Mapping[str, Candidate], resolve: str) -> dict[str, Trial]:
         """Let Docker turn the new settings into services without tasks, which show whether the containers change."""

@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
 from metalswarm.advice import Problem
+from metalswarm.compose.services.trials import plan_trial
 from metalswarm.context import Context
 from metalswarm.deployment.gate import Unproved
 from metalswarm.deployment.manager import update_service
@@ -37,14 +38,14 @@ class Candidate:
     :ivar task: one of its running tasks.
     :ivar labels: of the next version.
     :ivar open_ports: the current and next ports on which the proxy reaches the running tasks.
-    :ivar may_run_twice: its updates are start-first.
+    :ivar wanted: as its file declares it.
     """
 
     current: Service
     task: Task
     labels: Mapping[str, str]
     open_ports: set[int]
-    may_run_twice: bool
+    wanted: Service
 
     @property
     def name(self) -> str:
@@ -78,11 +79,13 @@ class Trial:
     def judge(self) -> Problem | None:
         """Return the reason to refuse the next version."""
         candidate = self._candidate
-        if is_same_version(candidate.current, self._service):
-            closed = candidate.new_ports
-            return self._unreachable(min(closed), self._probes.container(candidate.task)) if closed else None
-        if not candidate.may_run_twice:
+        is_same, closed = is_same_version(candidate.current, self._service), candidate.new_ports
+        if is_same and closed:
+            return self._unreachable(min(closed), self._probes.container(candidate.task))
+        step = plan_trial(candidate.wanted, is_reached=True, has_new_container=not is_same, has_new_ports=bool(closed))
+        if step is None:
             return None
+        self._ctx.run.progress(step)
         self._change(lambda trial: with_one_task(trial, candidate.current))
         return self._await_task() or (self._take_visitors() if candidate.new_ports else None)
 

@@ -118,6 +118,9 @@ def test_the_preview_names_the_interrupted_domain_and_the_label_if_it_helps(tmp_
         ),
         ({}, {"deploy.resources": "new"}, {}, [TRIAL.format("may run")]),
         ({}, {}, {"drifted": ("shop_web",)}, [TRIAL.format("may run")]),
+        ({"deploy.replicas": "0"}, {}, {"drifted": ("shop_web",)}, [TRIAL.format("may run")]),
+        ({"networks": ["shop_default"]}, {}, {"unfinished": {"shop": {}}}, [TRIAL.format("may run")]),
+        ({}, {"deploy.update_config.order": "stop-first"}, {"unfinished": {"shop": {}}}, []),
         ({}, {}, {"unfinished": {"shop": {}, "gone": {}}}, [TRIAL.format("may run")]),
     ],
 )
@@ -127,6 +130,13 @@ def test_the_preview_names_a_trial_if_the_container_of_a_routed_service_can_chan
 
     lines = StacksUpdate(edited(before), edited(after), **update).additions()
     assert [line for line in lines if "trial" in line] == trials
+
+
+def test_a_service_that_only_a_failed_release_has_created_may_get_a_trial(plan):
+    last, now = {"shop": plan | {"services": {}}}, {"shop": plan}
+    assert not [line for line in StacksUpdate(last, now).additions() if "trial" in line]
+    lines = StacksUpdate(last, now, unfinished={"shop": {}}).additions()
+    assert any(line.startswith(TRIAL.format("may run")) for line in lines)
 
 
 def test_the_label_itself_replaces_the_tasks_without_an_interruption(tmp_path):

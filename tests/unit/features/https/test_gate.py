@@ -40,7 +40,7 @@ def test_a_drained_trial_task_is_no_verdict_on_its_version():
     api = SimpleNamespace(service_tasks=lambda ids: [Task.of({"Status": {"State": "shutdown"}})])
     unchecked = SimpleNamespace(has_health_check=False)
     probes = SimpleNamespace(managers=lambda: nullcontext(api), container=lambda task: unchecked)
-    candidate = Candidate(version("shop:1"), {}, version("shop:2").spec["Labels"], {80}, may_run_twice=True)
+    candidate = Candidate(version("shop:1"), {}, version("shop:2").spec["Labels"], {80}, version("shop:2"))
     with pytest.raises(ClusterError, match="Swarm has stopped its trial task"):
         Trial(None, "blue", probes, candidate, version("shop:2"))._look()
 
@@ -104,7 +104,7 @@ def test_a_paused_change_of_the_port_is_undone_before_its_trial_stops_serving(st
         route_gate._trials.add("shop_web--trial")
         return {"web": SimpleNamespace(judge=lambda: None, serves=True)}
 
-    route_gate._candidates = lambda stage: {"web": Candidate(old, {}, {}, {80}, may_run_twice=True)}
+    route_gate._candidates = lambda stage: {"web": Candidate(old, {}, {}, {80}, version("shop:2"))}
     route_gate._create_trials = create_trials
     assert route_gate.admit(SimpleNamespace(name="shop"), "never") == {}
     route_gate.close()
@@ -238,6 +238,6 @@ def test_a_trial_has_the_start_period_of_its_health_check_and_is_no_pass_after_i
     swarm.service_tasks = lambda ids: [Task.of({"Status": {"State": "starting"}})]
     probes = swarm.probes(swarm)
     probes.open_ports = lambda tasks, ports: ports if swarm.run.clock() > opens_after else set()
-    candidate = Candidate(swarm.current, {}, trial.spec["Labels"], {80}, may_run_twice=True)
+    candidate = Candidate(swarm.current, {}, trial.spec["Labels"], {80}, version("shop:2"))
     problem = Trial(swarm, "blue", probes, candidate, trial)._await_task()
     assert problem is None if is_proved else isinstance(problem, Unproved)
