@@ -189,8 +189,9 @@ def _plan(
         plan = plan_stacks(wanted, contents, ctx.fleet.owner, manager=api.host, deployed=scope.recorded)
     if refused := [*plan.refused, *recreated_with_minimum(plan)]:
         raise PlanRefused(
-            f"the Docker stacks of {cluster} cannot be deployed:\n  " + "\n  ".join(one.what for one in refused),
-            next_step="\n    ".join(one.next_step for one in refused),
+            f"the Docker stacks of {cluster} cannot be deployed:\n  "
+            + "\n  ".join(finding.text for finding in refused),
+            next_step="\n    ".join(finding.next_step() for finding in refused),
         )
     return plan, contents.services, nodes
 

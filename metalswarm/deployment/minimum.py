@@ -9,9 +9,10 @@ from metalswarm.context import Context
 from metalswarm.deployment.drift import is_as_recorded
 from metalswarm.deployment.manager import services_named
 from metalswarm.deployment.paused import has_version
-from metalswarm.deployment.plan import Refusal, StackPlan
+from metalswarm.deployment.plan import StackPlan
 from metalswarm.deployment.record import Scope
 from metalswarm.errors import ClusterError
+from metalswarm.model.finding import Cure, Finding
 from metalswarm.model.labels import MIN_REPLICAS
 from metalswarm.model.replicas import Health
 from metalswarm.model.service import Service
@@ -32,13 +33,15 @@ from metalswarm.swarm.redundancy.observe import count_replicas
 from metalswarm.swarm.supervision.arrivals import arriving_hosts
 
 
-def recreated_with_minimum(plan: StackPlan) -> Iterator[Refusal]:
+def recreated_with_minimum(plan: StackPlan) -> Iterator[Finding]:
     """Yield a refusal for each such service that Docker can only remove and create again."""
     wanted = {name for stack in plan.stacks for name in minimums_in(stack.name, stack.document)}
     for name in sorted(wanted.intersection(plan.services.values())):
-        yield Refusal(
+        yield Finding.fault(
+            "minimum-recreated",
+            f"service {name}",
             f"service {name} would lose all replicas at once, because its mode or one of its networks changes",
-            f"undo that edit. To accept the outage, remove the label {MIN_REPLICAS} of {name} for one update",
+            Cure(f"undo that edit. To accept the outage, remove the label {MIN_REPLICAS} of {name} for one update"),
         )
 
 

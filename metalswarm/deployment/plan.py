@@ -25,6 +25,7 @@ from metalswarm.deployment.objects import (
     with_labels,
 )
 from metalswarm.model.entries import Entry
+from metalswarm.model.finding import Cure, Finding
 from metalswarm.model.labels import DEFINITION, NAMESPACE, OWNER_LABEL
 from metalswarm.model.node import Node
 from metalswarm.model.service import Service
@@ -45,14 +46,6 @@ class Contents:
 
 
 @dataclass(frozen=True)
-class Refusal:
-    """A problem for which nothing may be changed, and what to do about it."""
-
-    what: str
-    next_step: str
-
-
-@dataclass(frozen=True)
 class StackPlan:
     """Steps of an update, in their order.
 
@@ -63,7 +56,7 @@ class StackPlan:
     :ivar kept: services of removed stacks that stay, because somebody else has deployed them.
     """
 
-    refused: tuple[Refusal, ...] = ()
+    refused: tuple[Finding, ...] = ()
     services: Mapping[str, str] = field(default_factory=dict)
     ports: Mapping[str, frozenset[tuple[int, str]]] = field(default_factory=dict)
     networks: Mapping[str, str] = field(default_factory=dict)
@@ -129,7 +122,12 @@ class _Plan:
         except CycleError as error:
             order, ring = (), " and ".join(dict.fromkeys(error.args[1]))
             refused.append(
-                Refusal(f"stacks {ring} need networks, secrets or configs of each other", f"make {ring} one stack")
+                Finding.fault(
+                    "stack-cycle",
+                    f"stacks {ring}",
+                    f"stacks {ring} need networks, secrets or configs of each other",
+                    Cure(f"make {ring} one stack"),
+                )
             )
         if refused:
             return StackPlan(tuple(refused))
@@ -170,18 +168,22 @@ class _Plan:
     def _docker(self, *command: str) -> str:
         return on_host(self._manager, shlex.join(["docker", *command]))
 
-    def _added_by_others(self) -> Iterator[Refusal]:
+    def _added_by_others(self) -> Iterator[Finding]:
         for stack, services in sorted(self._others.items()):
             several = len(services) > 1
             them, names = "them" if several else "it", sorted(services)
-            yield Refusal(
+            yield Finding.fault(
+                "foreign-service",
+                f"stack {stack}",
                 f"stack {stack} has the {'services' if several else 'service'} {', '.join(names)}, "
                 "which this configuration has not created",
-                f"add {them} to the Compose file, or choose another name for the stack; "
-                f"or end {them} with {self._docker('service', 'rm', *names)}",
+                Cure(
+                    f"add {them} to the Compose file, or choose another name for the stack; "
+                    f"or end {them} with {self._docker('service', 'rm', *names)}"
+                ),
             )
 
-    def _foreign(self) -> Iterator[Refusal]:
+    def _foreign(self) -> Iterator[Finding]:
         """Describe objects that are in the way, and that these settings have not made."""
         where = "which this configuration has not created"
         for service in self._seen.services:
@@ -190,35 +192,50 @@ class _Plan:
                 continue
             if name in self._services:
                 remove = self._docker("service", "rm", name)
-                yield Refusal(f"service {name} exists, {where}", f"run {remove}, which ends that service")
+                yield Finding.fault(
+                    "foreign-service",
+                    f"service {name}",
+                    f"service {name} exists, {where}",
+                    Cure(f"run {remove}, which ends that service"),
+                )
             for volume in sorted(service.written_volumes & self._written) if self._own.has(service.labels) else ():
-                yield Refusal(
+                yield Finding.fault(
+                    "volume-in-use",
+                    f"volume {volume}",
                     f"volume {volume} is still written by service {name}, which is left from a removed Docker stack",
-                    f"run {self._docker('service', 'rm', name)}, which ends that service",
+                    Cure(f"run {self._docker('service', 'rm', name)}, which ends that service"),
                 )
             for user, wanted in self._services.items():
                 for port, _ in sorted(_clashes(service, wanted)):
                     remove = self._docker("service", "rm", name)
-                    yield Refusal(
+                    yield Finding.fault(
+                        "port-in-use",
+                        f"service {user}",
                         f"port {port} of service {user} is in use by service {name}, {where}",
-                        f"change the published port {port} in the Compose file; or end {name} with {remove}",
+                        Cure(f"change the published port {port} in the Compose file; or end {name} with {remove}"),
                     )
             for id_ in sorted(service.networks & self._remade.keys()):
                 old = self._remade[id_]
                 part = self._docker("service", "update", "--network-rm", old, name)
-                yield Refusal(
+                yield Finding.fault(
+                    "network-in-use",
+                    f"network {old}",
                     f"network {old} is replaced, but service {name} uses it, {where}",
-                    f"run {part}, which restarts {name} without this network",
+                    Cure(f"run {part}, which restarts {name} without this network"),
                 )
         for network in self._seen.networks:
             name, is_own = name_of(network), self._own.has(labels_of(network))
             if network.get("Scope", "swarm") == "swarm" and name in self._networks and not is_own:
-                yield Refusal(
+                yield Finding.fault(
+                    "foreign-network",
+                    f"network {name}",
                     f"network {name} exists, {where}",
-                    f"run {self._docker('network', 'rm', name)}; or use it, with `external: true` in the Compose file",
+                    Cure(
+                        f"run {self._docker('network', 'rm', name)}; or use it, with `external: true` in the Compose file"
+                    ),
                 )
 
-    def _taken(self) -> Iterator[Refusal]:
+    def _taken(self) -> Iterator[Finding]:
         """Describe wanted subnets that overlap with a network that stays. Docker would never start the services."""
         stay = {
             name_of(network): network
@@ -233,13 +250,15 @@ class _Plan:
                     taken = [one["Subnet"] for one in subnet_configs(network) if overlap(one["Subnet"], subnet)]
                     if taken and is_overlay(network.get("Driver")):
                         own = f", or give {other} one in its Compose file" if other in self._networks else ""
-                        yield Refusal(
+                        yield Finding.fault(
+                            "subnet-in-use",
+                            f"network {name}",
                             f"subnet {subnet} of network {name} in stack {stack} overlaps with network {other}, "
                             f"which has {taken[0]}",
-                            f"choose another subnet for {name} in its Compose file{own}",
+                            Cure(f"choose another subnet for {name} in its Compose file{own}"),
                         )
 
-    def _missing(self) -> Iterator[Refusal]:
+    def _missing(self) -> Iterator[Finding]:
         """Describe external objects that neither exist nor will."""
         for stack in self._wanted:
             for kind, name in external_objects(stack):
@@ -254,7 +273,9 @@ class _Plan:
                         "configs": f"give {name} a `file` instead of `external` in the Compose file",
                     }
                     one = f"{kind.removesuffix('s')} {name} of stack {stack.name}"
-                    yield Refusal(f"{one} is external and does not exist", create[kind])
+                    yield Finding.fault(
+                        "external-missing", one, f"{one} is external and does not exist", Cure(create[kind])
+                    )
 
     def _makers(self, kind: str, name: str) -> list[str]:
         """Return the stacks that create an object."""

@@ -47,7 +47,7 @@ def test_a_port_in_host_mode_is_freed_if_its_heir_could_not_wait_for_it(heir, mo
 
 def test_the_proxy_is_refused_before_any_change_if_a_foreign_service_has_its_port():
     (refusal,) = plan(stack("https", {"proxy": PROXY}), services=[service("x", labels={}, **published(80))]).refused
-    assert "port 80 of service https_proxy is in use by service x" in refusal.what
+    assert "port 80 of service https_proxy is in use by service x" in refusal.text
 
 
 def test_a_renamed_stack_waits_until_the_old_writer_of_its_volume_has_gone():

@@ -3,7 +3,8 @@
 from typing import Any
 
 from metalswarm.compose.deployment import Deployment
-from metalswarm.deployment.plan import Contents, Refusal, StackPlan, find_leftovers, newest_managers, plan_stacks
+from metalswarm.deployment.plan import Contents, StackPlan, find_leftovers, newest_managers, plan_stacks
+from metalswarm.model.finding import Cure, Finding
 from metalswarm.model.node import Node
 from metalswarm.model.service import Service
 
@@ -58,10 +59,14 @@ def test_a_stack_with_services_of_somebody_else_is_refused_until_the_file_has_th
     seen = [service("shop_old"), service("gone_web"), *theirs]
     refused = plan(stack("shop", {"web": {}}), services=seen)
     assert refused.refused == (
-        Refusal(
+        Finding.fault(
+            "foreign-service",
+            "stack shop",
             "stack shop has the services shop_api, shop_db, which this configuration has not created",
-            "add them to the Compose file, or choose another name for the stack; "
-            "or end them with `metalswarm ssh n1 'docker service rm shop_api shop_db'`",
+            Cure(
+                "add them to the Compose file, or choose another name for the stack; "
+                "or end them with `metalswarm ssh n1 'docker service rm shop_api shop_db'`"
+            ),
         ),
     )
     assert (refused.services, refused.stacks) == ({}, ())
@@ -79,7 +84,7 @@ def test_foreign_objects_are_never_changed() -> None:
         services=[service("shop_web", labels=theirs), service("proxy", labels={}, **published(80))],
         networks=[network("shop_app", Labels={})],
     ).refused
-    assert [(one.what.partition(",")[0], one.next_step) for one in refused] == [
+    assert [(one.text.partition(",")[0], one.next_step()) for one in refused] == [
         ("service shop_web exists", "run `metalswarm ssh n1 'docker service rm shop_web'`, which ends that service"),
         (
             "port 80 of service shop_web is in use by service proxy",
@@ -135,9 +140,11 @@ def test_a_subnet_that_docker_gave_to_another_network_is_refused_until_that_one_
     plain, other = stack("a", {"web": {}}), with_subnet("b", "app", "172.30.6.0/24")
     seen = [network("a_default", IPAM={"Config": [{"Subnet": "172.30.6.0/24"}]})]
     assert plan(plain, other, networks=seen).refused == (
-        Refusal(
+        Finding.fault(
+            "subnet-in-use",
+            "network b_app",
             "subnet 172.30.6.0/24 of network b_app in stack b overlaps with network a_default, which has 172.30.6.0/24",
-            "choose another subnet for b_app in its Compose file, or give a_default one in its Compose file",
+            Cure("choose another subnet for b_app in its Compose file, or give a_default one in its Compose file"),
         ),
     )
     moved = plan(with_subnet("a", "default", "172.30.7.0/24"), other, networks=seen)
@@ -145,8 +152,8 @@ def test_a_subnet_that_docker_gave_to_another_network_is_refused_until_that_one_
     assert not plan(plain, with_subnet("b", "app", "172.30.7.0/24"), networks=seen).refused
     theirs = [network("vpn", Labels={}, IPAM={"Config": [{"Subnet": "172.30.0.0/16"}]})]
     (refused,) = plan(other, networks=theirs).refused
-    assert refused.what.endswith("overlaps with network vpn, which has 172.30.0.0/16")
-    assert refused.next_step == "choose another subnet for b_app in its Compose file"
+    assert refused.text.endswith("overlaps with network vpn, which has 172.30.0.0/16")
+    assert refused.next_step() == "choose another subnet for b_app in its Compose file"
     here = [{**theirs[0], "Scope": "local", "Driver": "bridge"}]
     assert not plan(other, networks=here).refused, "a network of one host is not the swarm's"
 
@@ -179,8 +186,8 @@ def test_stacks_follow_those_whose_networks_they_use() -> None:
     shop = stack("shop", {"web": {"networks": {"public": None}}}, networks=external)
     assert [one.name for one in plan(shop, proxy).stacks] == ["traefik", "shop"]
     (missing,) = plan(shop).refused
-    assert missing.what == "network public of stack shop is external and does not exist"
-    assert missing.next_step == "run `metalswarm ssh n1 'docker network create --driver overlay public'`"
+    assert missing.text == "network public of stack shop is external and does not exist"
+    assert missing.next_step() == "run `metalswarm ssh n1 'docker network create --driver overlay public'`"
     assert not plan(shop, networks=[network("public", Labels={})]).refused
 
 
@@ -190,7 +197,7 @@ def test_stacks_that_need_each_other_are_refused() -> None:
         return stack(name, {"web": {"networks": {"own": None, "other": None}}}, networks=networks)
 
     (refused,) = plan(half("a", "b"), half("b", "a")).refused
-    assert refused.what.endswith("need networks, secrets or configs of each other")
+    assert refused.text.endswith("need networks, secrets or configs of each other")
 
 
 def test_an_old_secret_goes_when_no_service_uses_it() -> None:
