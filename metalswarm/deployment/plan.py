@@ -231,7 +231,8 @@ class _Plan:
                     f"network {name}",
                     f"network {name} exists, {where}",
                     Cure(
-                        f"run {self._docker('network', 'rm', name)}; or use it, with `external: true` in the Compose file"
+                        f"run {self._docker('network', 'rm', name)}; "
+                        "or use it, with `external: true` in the Compose file"
                     ),
                 )
 
