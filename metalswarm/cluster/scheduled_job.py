@@ -14,6 +14,7 @@ from typing import Literal
 from metalswarm.cluster.cron import Cron
 from metalswarm.cluster.timer_records import content_of, records_in
 from metalswarm.model.entries import Entry, unix_time
+from metalswarm.model.facts import Symptom
 from metalswarm.model.service import Service
 from metalswarm.model.snapshot import Snapshot
 from metalswarm.model.task import Task
@@ -31,6 +32,7 @@ class JobRecord:
     :ivar due, started: of the latest run.
     :ivar version: of the service when that run was claimed. Swarm accepts only one update of each version.
     :ivar fault: stays until a run succeeds that was started after `fault_time`.
+    :ivar fault_words: the beginning of `fault`, without Swarm's error. Earlier versions did not record it.
     :ivar paused_until: an update is about to deploy the service or to drain a node.
     :ivar output: the last lines of the latest run that has ended. Swarm deletes them with its task.
     """
@@ -46,6 +48,18 @@ class JobRecord:
     fault_time: int = 0
     paused_until: int = 0
     output: str = ""
+    fault_words: str = ""
+
+    @property
+    def symptom(self) -> Symptom | None:
+        if not self.fault:
+            return None
+        if not self.fault_words:
+            return Symptom(cause=self.fault)
+        return Symptom(self.fault_words, self.fault[len(f"{self.fault_words}: ") :])
+
+    def with_fault(self, symptom: Symptom, now: int) -> JobRecord:
+        return replace(self, fault=str(symptom), fault_words=symptom.words, fault_time=now)
 
     def is_ahead_of(self, now: int) -> bool:
         """Return True after a jump of the clock. Only a person knows which of the two times is right."""
@@ -118,14 +132,17 @@ class Job:
         return next((task for task in reversed(self.swarm.tasks_of(self.name)) if task.wanted != "remove"), None)
 
     def fault(self, now: int) -> str:
+        return str(self.symptom(now) or "")
+
+    def symptom(self, now: int) -> Symptom | None:
         """Return the failed or missed run, also one that a stopped timer has not recorded."""
         try:
             if self.record.is_ahead_of(now):
                 resumes = self.cron.spell(self.cron.next_after(self.record.handled))
-                return f"no run starts before {resumes}, because the clock of a manager is or was wrong"
-            return self._with_missed(now).fault
+                return Symptom(f"no run starts before {resumes}, because the clock of a manager is or was wrong")
+            return self._with_missed(now).symptom
         except ValueError as error:
-            return f"its schedule {error}"
+            return Symptom(f"its schedule {error}")
 
     def decide(self, now: int) -> Decision:
         """Return the next step.
@@ -156,8 +173,8 @@ class Job:
         if latest == first:
             return record
         cause = self._obstacle(now) or "no manager started it in time"
-        fault = f"its run of {self.cron.spell(first)} was missed: {cause}"
-        return replace(record, handled=latest - 1, fault=fault, fault_time=now)
+        missed = Symptom(f"its run of {self.cron.spell(first)} was missed: {cause}")
+        return replace(record, handled=latest - 1).with_fault(missed, now)
 
     def _obstacle(self, now: int) -> str:
         """Return why no run can start."""
@@ -183,29 +200,32 @@ class Job:
             fault = record.fault if record.fault_time > record.started else ""
             return Decision(replace(record, phase="ended", succeeded=now, fault=fault), replicas=0)
         if failure := self._failure(is_late=is_late) or self._overrun(now):
-            fault = f"its run of {self.cron.spell(record.due)} {failure}"
-            return Decision(replace(record, phase="ended", fault=fault, fault_time=now), replicas=0)
+            failure = replace(failure, words=f"its run of {self.cron.spell(record.due)} {failure.words}")
+            return Decision(replace(record, phase="ended").with_fault(failure, now), replicas=0)
         return Decision(record)
 
-    def _overrun(self, now: int) -> str:
+    def _overrun(self, now: int) -> Symptom | None:
         """Count the time from the start of the container, without the wait for a node or an image."""
         task, limit = self.task, self.service.time_limit
         if not (limit and task and task.state == "running"):
-            return ""
+            return None
         started = unix_time(task.changed)
-        return f"was stopped at its time limit of {limit} s" if now - started >= limit else ""
+        return Symptom(f"was stopped at its time limit of {limit} s") if now - started >= limit else None
 
-    def _failure(self, *, is_late: bool) -> str:
+    def _failure(self, *, is_late: bool) -> Symptom | None:
         if not self.replicas:
-            return "was stopped by a deployment or by hand"
+            return Symptom("was stopped by a deployment or by hand")
         task = self.task
-        error = task.message if task else ""
         if task is None or not task.node:
-            return f"was missed: {error or 'Swarm did not start it'}" if is_late else ""
+            return _explained("was missed", task, "Swarm did not start it") if is_late else None
         if not task.has_ended and task.wanted != "shutdown":
-            return ""
+            return None
         host = self.swarm.node_hosts.get(task.node, "a removed node")
-        return f"failed on {host}: {error or 'the node went down or was drained'}"
+        return _explained(f"failed on {host}", task, "the node went down or was drained")
+
+
+def _explained(words: str, task: Task | None, otherwise: str) -> Symptom:
+    return Symptom(words, task.message) if task and task.message else Symptom(f"{words}: {otherwise}")
 
 
 def scheduled_jobs(configs: Sequence[Entry], swarm: Snapshot) -> list[Job]:

@@ -89,6 +89,11 @@ class Node:
         return self.labels.get(HOST_LABEL) or self.name.partition(".")[0] or self.id
 
     @property
+    def full_host(self) -> str:
+        """As `host`, but with the domain in which hosts that were joined by hand may differ."""
+        return self.labels.get(HOST_LABEL) or self.name or self.id
+
+    @property
     def role(self) -> Role:
         """A demoted manager keeps its role until it has lost its vote."""
         return Role.MANAGER if self.voter or self.wanted_role == "manager" else Role.WORKER

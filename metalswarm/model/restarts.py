@@ -35,9 +35,6 @@ class CrashLoop:
     seconds: int
     cause: str
 
-    def __str__(self) -> str:
-        return f"keeps restarting ({self.crashes} crashes in a row, about every {self.seconds} s): {self.cause}"
-
 
 @dataclass(frozen=True)
 class _Restart:

@@ -114,6 +114,11 @@ class Service:
         return str(self.container.get("Image", ""))
 
     @property
+    def image_name(self) -> str:
+        """Its image without the digest."""
+        return self.image.partition("@")[0]
+
+    @property
     def has_log_driver(self) -> bool:
         return bool(self.template.get("LogDriver"))
 

@@ -15,6 +15,9 @@ from metalswarm.model.task import UNPLACED, Task, cause_of, most_attempts, repli
 TIME_LIMIT = "stopped at its time limit"
 """Cause of the failure of a job that an update has stopped."""
 
+HOST_LOST = "its host went down or was drained"
+"""Cause of the failure of a job whose task has no error."""
+
 KNOWN_TO_FAIL = "this version has failed before"
 """Cause of the failure of a service that an update has refused to deploy again."""
 
@@ -202,7 +205,7 @@ def _unfinished_job(service: Service, left: Sequence[Task], done: int, wanted: i
     problem, cause = f"{done} of {wanted} tasks completed", cause_of(left, overcome=True)
     # Swarm ends the task of a drained node, and gives up that of a silent one.
     failed = [task for task in left if task.has_failed or task.wanted == "shutdown"]
-    cause = cause or ("its host went down or was drained" if failed else "")
+    cause = cause or (HOST_LOST if failed else "")
     restarts = service.max_restarts
     if most_attempts(failed) > restarts or most_attempts(task for task in failed if not task.has_exited) >= ATTEMPTS:
         return ServiceState(Phase.FAILS, f"the job has failed ({problem})", cause, done, wanted)

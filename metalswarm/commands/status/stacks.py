@@ -1,28 +1,35 @@
 """Docker stacks of a cluster, compared with the settings and with what the last update has deployed."""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
+from functools import partial
 from typing import Any
 
-from metalswarm.advice import UP, Problem, on_host
+from metalswarm.advice import Problem
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.verdict import Check
 from metalswarm.commands.status.last_update import DeployedService
 from metalswarm.compose.syntax.names import WORKLOADS
 from metalswarm.deployment.record import stack_of
 from metalswarm.deployment.stopped import retry_command
+from metalswarm.model.checks import SwarmFinding, check_service, restore_service
+from metalswarm.model.facts import ReplicaCount, ServiceFacts, Symptom
+from metalswarm.model.finding import REFRESH, UPDATE, Cure, Finding, Look, Severity
 from metalswarm.model.replicas import Health
-from metalswarm.model.restarts import count_restarts, find_crash_loop, without_past_errors
+from metalswarm.model.restarts import count_restarts
 from metalswarm.model.service import Service
-from metalswarm.model.service_state import Phase, ServiceState, examine_service
-from metalswarm.model.snapshot import Snapshot
-from metalswarm.model.task import Task, cause_of
 from metalswarm.swarm.health.checkup import Checkup, look_into, stated_cure, with_conditions
-from metalswarm.swarm.supervision.advice import SwarmServices, advise, await_swarm, missing_hosts
+from metalswarm.swarm.supervision.advice import SwarmServices, find_cure, missing_hosts
 from metalswarm.swarm.supervision.shortage import Shortage, find_shortage
 
-_CONTINUE = "run `pulumi up`, which continues or names the cause"
+_CONTINUE = Cure(t"run {UPDATE}, which continues or names the cause")
+# Only the first finding of each group is shown, because it explains the others or says the same.
+_ALTERNATIVES = (
+    {"unlisted-task", "service-down", "tasks-missing", "update-failed", "job-failed", "job-unfinished"}
+    | {"crash-loop", "missing-image", "closed-ports", "doubtful-ports"},
+    {"no-spare", "below-minimum"},
+)
 
 
 @dataclass(frozen=True)
@@ -36,6 +43,7 @@ class ServiceStatus:
     :ivar image: without its digest.
     :ivar shortage: None if its tasks have nodes.
     :ivar restarts: failed tasks that Swarm has replaced in the last hour.
+    :ivar code: of the first rule in `error`.
     :ivar conditions: the tasks whose health checks state one, the worst first.
     """
 
@@ -43,30 +51,37 @@ class ServiceStatus:
     running: int = 0
     wanted: int = 0
     error: str = ""
-    next_step: str = ""
+    cure: Cure = field(default_factory=Cure)
     by_hand: str = ""
     image: str = ""
     shortage: Shortage | None = None
     restarts: int = 0
     schedule: str = ""
-    warning: str = ""
+    warnings: tuple[str, ...] = ()
     conditions: tuple[Checkup, ...] = ()
+    code: str = ""
 
-    def problems(self) -> Iterator[Problem]:
+    @property
+    def next_step(self) -> str:
+        return str(self.cure)
+
+    def faults(self, cluster: str) -> Iterator[Finding]:
+        subject = f"service {self.name}"
         if self.error:
-            yield Problem(self.error, self.next_step)
+            yield Finding.fault(self.code, subject, f"{subject} in {cluster}: {self.error}", self.cure)
         if self.by_hand:
-            yield Problem(f"{self.by_hand} by hand", f"{UP}: it restores the service {self.name}")
+            text = f"{subject} in {cluster}: {self.by_hand} by hand"
+            yield Finding.fault(f"{self.by_hand}-by-hand", subject, text, restore_service(self.name))
 
     def to_dict(self) -> dict[str, Any]:
         known = {"name": self.name, "running": self.running, "wanted": self.wanted}
-        optional = ("error", "next_step", "by_hand", "restarts", "warning")
+        optional = {key: getattr(self, key) for key in ("error", "next_step", "by_hand", "restarts")}
         conditions = [
             {"host": one.host, "condition": said.condition, "decision": said.is_decision, "next_step": said.cure}
             for one in self.conditions
             for said in [one.stated]
         ]
-        values = {key: getattr(self, key) for key in optional} | {"conditions": conditions}
+        values = optional | {"warning": "; ".join(self.warnings), "conditions": conditions}
         return known | {key: value for key, value in values.items() if value}
 
 
@@ -118,33 +133,34 @@ class StackStatus:
         changed = any(one.by_hand for one in self.services)
         return Check("changed by hand" if changed else "applied", not changed)
 
-    def problems(self) -> Iterator[Problem]:
+    def faults(self) -> Iterator[Finding]:
         if self._awaits_removal:
-            yield Problem(f"stack {self.name} in {self.cluster}: no update has finished removing it", _CONTINUE)
+            yield self._fault("stack-not-removed", "no update has finished removing it", _CONTINUE)
         if not self.in_settings:
             return
         if not self.services:
-            yet = " yet" if self.updating else ""
-            what = f"stack {self.name} in {self.cluster}: does not exist{yet}"
-            yield Problem(what, f"{UP}: it deploys the stack {self.name}")
+            deploy = Cure(t"run {REFRESH}: it deploys the stack {self.name}")
+            yield self._fault("stack-missing", f"does not exist{' yet' if self.updating else ''}", deploy)
         for service in self.services:
-            for problem in service.problems():
-                yield Problem(f"service {service.name} in {self.cluster}: {problem.what}", problem.next_step)
+            yield from service.faults(self.cluster)
         if self.services and self.unfinished and self.stopped:
-            yield Problem(
-                f"stack {self.name} in {self.cluster}: its last release has failed, and stays stopped",
-                "correct or revert its files, and run `pulumi up`. To try the same files again, run "
-                + retry_command([self.name]),
-            )
+            retry = f". To try the same files again, run {retry_command([self.name])}"
+            cure = Cure(t"{Look('correct or revert its files')}, and run {UPDATE}", remark=retry)
+            yield self._fault("release-stopped", "its last release has failed, and stays stopped", cure)
         elif self.services and self.unfinished:
-            what = f"stack {self.name} in {self.cluster}: no update has finished deploying it"
-            yield Problem(what, _CONTINUE)
+            yield self._fault("release-unfinished", "no update has finished deploying it", _CONTINUE)
+
+    def _fault(self, code: str, words: str, cure: Cure) -> Finding:
+        return Finding.fault(code, f"stack {self.name}", f"stack {self.name} in {self.cluster}: {words}", cure)
+
+    def problems(self) -> Iterator[Problem]:
+        return (Problem(fault.text, str(fault.cure)) for fault in self.faults())
 
     def warnings(self) -> list[str]:
         return [
-            f"service {service.name} in {self.cluster}: {service.warning}"
+            f"service {service.name} in {self.cluster}: {warning}"
             for service in self.services
-            if service.warning
+            for warning in service.warnings
         ]
 
     def to_dict(self) -> dict[str, Any]:
@@ -175,9 +191,8 @@ def compare_stacks(
     found: dict[str, list[ServiceStatus]] = {name: [] for name in sorted(wanted)}
     for _, service in sorted(seen.by_name.items()):
         if stack := _stack_of(service):
-            status = _with_restarts(_service(service, seen, deployed), service, seen, now or datetime.now(UTC))
-            status = _with_closed_ports(_with_missing_image(_with_unlisted(status, seen), seen), seen)
-            found.setdefault(stack, []).append(_with_redundancy(_with_checkups(status, service, seen), seen))
+            facts = _gather_facts(service, seen, deployed.get(service.name), now or datetime.now(UTC))
+            found.setdefault(stack, []).append(_status_of(facts, seen))
     for name in sorted(deployed.keys() - seen.by_name.keys()):
         if stack := stack_of(name, wanted):
             found[stack].append(ServiceStatus(name, wanted=deployed[name].replicas or 0, by_hand="removed"))
@@ -186,124 +201,79 @@ def compare_stacks(
     )
 
 
-def _service(service: Service, seen: SwarmServices, deployed: Mapping[str, DeployedService]) -> ServiceStatus:
-    name, missing, tasks = service.name, missing_hosts(service, seen), _present_tasks(service, seen)
-    state = _examine(service, tasks, seen, missing)
-    # After an update, the tasks of global services start on new hosts.
-    starts = state.phase is Phase.STARTS and not state.cause and not missing
-    restarts = starts and tasks != [*seen.tasks_of(service.name)]
-    is_changed = name in deployed and seen.digests.get(name) != deployed[name].digest
-    if missing and not state.cause:
-        next_step = f"{UP}: it starts the service {name} on {names_in_short(missing)}"
-    elif _has_recovered(service, state, tasks):
-        next_step = f"{UP}: it finishes the paused update of {name}. If that fails, {advise(seen, name, state.cause)}"
-    elif starts or not state.problem:
-        next_step = _await_start(name) if restarts else ""
-    elif is_changed:  # the change may be the cause, and then the file needs no correction
-        next_step = f"{UP}: it restores the service {name}"
-    else:
-        next_step = advise(seen, name, state.cause)
-    return ServiceStatus(
-        name,
-        running=state.running,
-        wanted=state.wanted,
-        error="" if starts and not restarts else str(state),
-        next_step=next_step,
-        by_hand="changed" if is_changed else "",
-        image=service.image.partition("@")[0],
-        shortage=find_shortage(service, tasks, seen),
-        schedule=service.schedule,
+def _gather_facts(
+    service: Service, swarm: SwarmServices, deployed: DeployedService | None, now: datetime
+) -> ServiceFacts:
+    name, checkups = service.name, _checkups(service, swarm)
+    starting = [checkup for checkup in checkups if checkup.health is Health.STARTING]
+    conditions, stuck = with_conditions(checkups), [checkup for checkup in checkups if checkup.is_stuck]
+    count, ports = swarm.redundancy.get(name), swarm.closed_ports.get(name)
+    port_symptom = Symptom(cause=ports.what, cure=Cure(ports.next_step)) if ports else None
+    troubled = {checkup.host for checkup in (*conditions, *stuck)}
+    cure = count.cure if count and not count.has_spare else look_into(name, troubled)
+    return ServiceFacts(
+        service,
+        swarm,
+        now.timestamp(),
+        manager=swarm.manager,
+        advise=partial(find_cure, swarm, name),
+        join_hosts=names_in_short,
+        missing_hosts=missing_hosts(service, swarm),
+        replicas=ReplicaCount(len(count.hosts(Health.HEALTHY)), count.describe(), Cure(count.cure)) if count else None,
+        starting_tasks={checkup.task for checkup in starting},
+        judged_tasks={checkup.task for checkup in starting if checkup.is_explained},
+        hosts_without_image=swarm.unsupplied.get(name, ()),
+        unlisted=swarm.unlisted.get(name),
+        closed_ports=None if ports and ports.is_warning else port_symptom,
+        doubtful_ports=port_symptom if ports and ports.is_warning else None,
+        decision=_standstill([checkup for checkup in conditions if checkup.stated.is_decision], cure),
+        condition=_standstill([checkup for checkup in conditions if not checkup.stated.is_decision], cure),
+        stuck_start=_standstill(stuck, cure),
+        is_changed_by_hand=deployed is not None and swarm.digests.get(name) != deployed.digest,
     )
 
 
-def _examine(service: Service, tasks: Sequence[Task], swarm: Snapshot, missing: Sequence[str]) -> ServiceState:
-    state = examine_service(service, tasks, swarm.nodes, len(missing))
-    if not missing or service.has_failed_update:
-        return state
-    return replace(state, problem=f"{state.problem}, missing on {names_in_short(missing)}")
+def _checkups(service: Service, swarm: SwarmServices) -> list[Checkup]:
+    return [swarm.checkups[task.id] for task in swarm.tasks_of(service.name) if task.id in swarm.checkups]
 
 
-def _await_start(name: str) -> str:
-    return await_swarm(f"starting a task of {name} again")
+def _standstill(checkups: Sequence[Checkup], cure: str) -> Symptom | None:
+    return Symptom(cause="; ".join(checkup.standstill for checkup in checkups), cure=Cure(cure)) if checkups else None
 
 
-def _present_tasks(service: Service, seen: SwarmServices) -> list[Task]:
-    """Return a service's tasks without the errors that are over. The error that has stopped an update still counts."""
-    tasks = seen.tasks_of(service.name)
-    if service.is_job or service.has_failed_update:
-        return [*tasks]
-    started = [one for one in _checkups(service, seen) if one.health is Health.STARTING]
-    judged = {one.task for one in started if one.is_stuck or one.condition or one.is_advancing}
-    return without_past_errors(tasks, {one.task for one in started}, judged)
-
-
-def _checkups(service: Service, seen: SwarmServices) -> list[Checkup]:
-    return [seen.checkups[task.id] for task in seen.tasks_of(service.name) if task.id in seen.checkups]
-
-
-def _with_checkups(status: ServiceStatus, service: Service, seen: SwarmServices) -> ServiceStatus:
-    """Add the conditions that its health checks state, and the tasks that are stuck in their start."""
-    checkups = _checkups(service, seen)
-    conditions = with_conditions(checkups)
-    if not (troubled := [*conditions, *(one for one in checkups if one.is_stuck)]):
-        return status
-    other = "" if status.next_step == _await_start(status.name) else status.next_step
-    count = seen.redundancy.get(status.name)
-    cure = count.cure if count and not count.has_spare else look_into(status.name, {one.host for one in troubled})
-    return replace(
-        status,
-        error="; ".join(filter(None, (status.error, *(one.standstill for one in troubled)))),
-        next_step=stated_cure(conditions) or other or cure,
+def _status_of(facts: ServiceFacts, swarm: SwarmServices) -> ServiceStatus:
+    service, findings = facts.service, _select(check_service(facts))
+    faults = [finding for finding in findings if finding.severity is Severity.FAULT]
+    conditions = with_conditions(_checkups(service, swarm))
+    # A service knows its own cure best.
+    cures = (Cure.from_text(stated_cure(conditions)), *(fault.cure for fault in faults))
+    return ServiceStatus(
+        service.name,
+        running=facts.state.running,
+        wanted=facts.state.wanted,
+        error="; ".join(str(fault.symptom) for fault in faults),
+        cure=next(filter(None, cures), Cure()),
+        code=faults[0].code if faults else "",
+        by_hand="changed" if facts.is_changed_by_hand else "",
+        image=service.image_name,
+        shortage=find_shortage(service, facts.present_tasks, swarm),
+        restarts=count_restarts(facts.tasks, facts.now),
+        schedule=service.schedule,
+        warnings=tuple(_with_cure(finding) for finding in findings if finding.severity is Severity.WARNING),
         conditions=tuple(conditions),
     )
 
 
-def _has_recovered(service: Service, state: ServiceState, tasks: Collection[Task]) -> bool:
-    """Return True if the tasks whose failure paused an update have started since. Swarm does not resume by itself."""
-    is_paused = state.phase is Phase.FAILS and service.update_state == "paused"
-    return is_paused and state.running == state.wanted and not cause_of(tasks)
+def _select(findings: Sequence[SwarmFinding]) -> list[SwarmFinding]:
+    """Leave out what another finding explains, and a change by hand, which has a line of its own."""
+    hidden = {"changed-by-hand"}
+    for group in _ALTERNATIVES:
+        hidden.update([finding.code for finding in findings if finding.code in group][1:])
+    return [finding for finding in findings if finding.code not in hidden]
 
 
-def _with_missing_image(status: ServiceStatus, seen: SwarmServices) -> ServiceStatus:
-    hosts = seen.unsupplied.get(status.name)
-    if status.error or not hosts:
-        return status
-    error = f"cannot start on {names_in_short(hosts)}, where its image {status.image} is missing"
-    return replace(status, error=error, next_step=f"{UP}: it delivers the image of {status.name}")
-
-
-def _with_unlisted(status: ServiceStatus, seen: SwarmServices) -> ServiceStatus:
-    """Replace any other error, which would be that of the task's predecessor."""
-    problem = seen.unlisted.get(status.name)
-    return replace(status, error=problem.what, next_step=problem.next_step) if problem else status
-
-
-def _with_closed_ports(status: ServiceStatus, seen: SwarmServices) -> ServiceStatus:
-    problem = seen.closed_ports.get(status.name)
-    if status.error or not problem:
-        return status
-    if problem.is_warning:
-        return replace(status, warning=f"{problem.what}; {problem.next_step}")
-    return replace(status, error=problem.what, next_step=problem.next_step)
-
-
-def _with_redundancy(status: ServiceStatus, seen: SwarmServices) -> ServiceStatus:
-    count = seen.redundancy.get(status.name)
-    if count is None or count.has_spare:
-        return status
-    lost = f"no replica to spare: {count.describe()}"
-    return replace(
-        status, error="; ".join(filter(None, (status.error, lost))), next_step=status.next_step or count.cure
-    )
-
-
-def _with_restarts(status: ServiceStatus, service: Service, seen: SwarmServices, now: datetime) -> ServiceStatus:
-    """Add the number of restarts, and an error if a service runs only between its crashes."""
-    status = replace(status, restarts=count_restarts(seen.tasks_of(service.name), now.timestamp()))
-    if status.error or not (loop := find_crash_loop(service, seen, now.timestamp())):
-        return status
-    logs = on_host(seen.manager, f"docker service logs --tail 50 {status.name}")
-    return replace(status, error=str(loop), next_step=f"correct the cause of the crashes. {logs} shows the output")
+def _with_cure(finding: SwarmFinding) -> str:
+    return "; ".join(filter(None, (str(finding.symptom), finding.next_step())))
 
 
 def _stack_of(service: Service) -> str:

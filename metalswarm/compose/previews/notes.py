@@ -1,6 +1,6 @@
 """Notes about Compose files: what Swarm ignores, and what must exist already."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from metalswarm.cluster.preview import names_in_short
@@ -9,11 +9,16 @@ from metalswarm.compose.deployment import IGNORED
 from metalswarm.compose.services.routes import is_routed
 from metalswarm.compose.services.safe_updates import needs_long_start
 from metalswarm.compose.services.stages import Dependencies
-from metalswarm.compose.services.volumes import ONE_HOST, consumer_in, consumers_in, pin_of
+from metalswarm.compose.services.volumes import ONE_HOST, Consumer, consumer_in, consumers_in, pin_of
 from metalswarm.compose.source import Source
 from metalswarm.compose.syntax.document import entries
-from metalswarm.compose.syntax.service import declared_service
+from metalswarm.compose.syntax.names import WARNING
+from metalswarm.compose.syntax.service import declared_services
+from metalswarm.model.checks import SwarmFinding, check_service
+from metalswarm.model.facts import ServiceFacts
+from metalswarm.model.finding import Severity
 from metalswarm.model.labels import PINNED
+from metalswarm.model.snapshot import Snapshot
 
 # `docker stack` has read the variables of `env_file`. Services reach each other's ports without `expose`.
 _WITHOUT_EFFECT = ("env_file", "expose")
@@ -43,7 +48,7 @@ def find_notes(source: Source, normal: Mapping[str, Any]) -> Iterator[str]:
                 yield f"{source.name}: {kind.removesuffix('s')} {known} is external, so it must exist in the swarm"
     notes = (
         *_unset_variables(source, normal),
-        *_data_notes(source.name, normal),
+        *_service_notes(source.name, normal),
         *_long_starts(source, normal),
     )
     yield from (f"{source.name}: {note}" for note in notes)
@@ -70,20 +75,24 @@ def _long_starts(source: Source, normal: Mapping[str, Any]) -> Iterator[str]:
             )
 
 
-def _data_notes(stack: str, normal: Mapping[str, Any]) -> Iterator[str]:
-    for (name, service), one in zip((normal.get("services") or {}).items(), consumers_in(stack, normal), strict=True):
-        declared = declared_service(name, service)
-        if one.stops_first and (declared.starts_first or declared.rollback_starts_first):
-            yield f"{name} is updated stop-first, not start-first, so that two containers never write its data at once"
-        paths = one.other_data
-        is_decided = declared.all_labels.get(PINNED) in ("true", "false")
-        if pin_of(one.name) in one.written and one.obstacle:
-            yield f"the label {PINNED} has no effect on {name} ({one.obstacle})"
-        elif paths and not (one.obstacle or is_decided or any(map(ONE_HOST.match, one.constraints))):
-            yield (
-                f"{name} can start on another host, without the data of its {' and '.join(paths)}. To keep it on its "
-                f'host, add `{PINNED}: "true"` to its `deploy.labels`'
-            )
+def _service_notes(stack: str, normal: Mapping[str, Any]) -> Iterator[str]:
+    """Apply the rules about services to the declared ones, which have no tasks."""
+    swarm = Snapshot(declared_services(stack, normal))
+    for service, consumer in zip(swarm.services, consumers_in(stack, normal), strict=True):
+        name = service.name.removeprefix(f"{stack}_")
+        facts = ServiceFacts(service, swarm, must_stop_first=consumer.stops_first, loose_data=_loose_data(consumer))
+        yield from (_as_note(name, finding) for finding in check_service(facts))
+        if pin_of(consumer.name) in consumer.written and consumer.obstacle:
+            yield f"the label {PINNED} has no effect on {name} ({consumer.obstacle})"
+
+
+def _loose_data(consumer: Consumer) -> Sequence[str]:
+    return () if consumer.obstacle or any(map(ONE_HOST.match, consumer.constraints)) else consumer.other_data
+
+
+def _as_note(name: str, finding: SwarmFinding) -> str:
+    note, cure = f"{WARNING * (finding.severity > Severity.NOTE)}{name} {finding.symptom}", finding.next_step()
+    return f"{note}. {cure[0].upper()}{cure[1:]}" if cure else note
 
 
 def _ignores_restart(service: Mapping[str, Any]) -> bool:

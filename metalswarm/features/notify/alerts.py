@@ -31,9 +31,15 @@ Faults = Mapping[str, Optional[Fault]]  # noqa: UP045
 """By subject. None is for a subject that is out of service as planned, or unknown: no alert begins or ends."""
 
 
-def planned(subject: str, state: str) -> dict[str, Fault | None]:
-    """Exempt a subject during planned work. The exemption ends, because a killed update never finishes that work."""
-    overdue = Fault(f"{subject} {state} for over an hour", _PLANNED_SECONDS, "`metalswarm status` shows what to do")
+SEE_STATUS = "`metalswarm status` shows what to do"
+
+
+def planned(subject: str, state: str, name: str = "") -> dict[str, Fault | None]:
+    """Exempt a subject during planned work. The exemption ends, because a killed update never finishes that work.
+
+    :param name: for the message, if it is not the subject.
+    """
+    overdue = Fault(f"{name or subject} {state} for over an hour", _PLANNED_SECONDS, SEE_STATUS)
     return {subject: None, f"{subject}, planned": overdue}
 
 

@@ -7,7 +7,7 @@ import subprocess
 import time
 from pathlib import Path
 
-from metalswarm.features.notify.alerts import Fault
+from metalswarm.features.notify.alerts import SEE_STATUS, Fault
 from metalswarm.pki.renewal import ALERT_DAYS
 
 FILES = {"Docker Engine": "/etc/docker/metalswarm/cert.pem", "Consul": "/etc/consul.d/tls/cert.pem"}
@@ -27,7 +27,7 @@ def expiry_faults(host: str, now: int) -> dict[str, Fault]:
         try:
             end = _end_of(file)
         except (OSError, subprocess.SubprocessError, ValueError):
-            faults[subject] = Fault(f"{subject} cannot be read", _PATIENCE, "`metalswarm status` shows what to do")
+            faults[subject] = Fault(f"{subject} cannot be read", _PATIENCE, SEE_STATUS)
             continue
         day = time.strftime("%Y-%m-%d", time.gmtime(end))
         if end - now < ALERT_DAYS * 86400:

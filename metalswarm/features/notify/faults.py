@@ -1,24 +1,57 @@
-"""The faults of a swarm's nodes, services and jobs. No I/O; runs on the managers."""
+"""The messages for the findings about a swarm, and for errors of backups and certificates. No I/O; runs on hosts."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
 
 from metalswarm.cluster.scheduled_job import scheduled_jobs
-from metalswarm.features.notify.alerts import Fault, Faults, planned
+from metalswarm.features.notify.alerts import SEE_STATUS, Fault, Faults, planned
+from metalswarm.model.checks import SwarmFinding, check_node, check_service
 from metalswarm.model.entries import Entry, part, unix_time
-from metalswarm.model.labels import HOST_LABEL, TRIAL_LABEL
+from metalswarm.model.facts import NodeFacts, ReplicaCount, ServiceFacts
+from metalswarm.model.finding import Severity
+from metalswarm.model.labels import TRIAL_LABEL
 from metalswarm.model.node import Node
 from metalswarm.model.replicas import Health, replicas_by_host
-from metalswarm.model.restarts import find_crash_loop, keeps_failing
+from metalswarm.model.restarts import keeps_failing
 from metalswarm.model.service import Service
-from metalswarm.model.service_state import Phase, examine_service, latest_run
+from metalswarm.model.service_state import HOST_LOST, latest_run
 from metalswarm.model.snapshot import Snapshot
-from metalswarm.model.task import Task, cause_of
+from metalswarm.model.task import Task
 
-_PATIENCE = 30
-_START_SECONDS = 600
+_SOON, _START_SECONDS = 30, 600
+_SEE_OUTPUT = "`metalswarm logs {name}` shows its output"
+
+
+@dataclass(frozen=True)
+class _Message:
+    """Templates for the findings with one code. The defaults serve every rule that has no entry in `_MESSAGES`.
+
+    `{words}` are those of the symptom, `{both}` adds the kind of its cause, and `{either}` prefers that kind.
+
+    :ivar alert: subject under which the swarm stores the alert. A change would repeat the messages of open alerts.
+    """
+
+    alert: str = "{subject}, {code}"
+    text: str = "{subject}: {both}"
+    patience: int = 90
+    advice: str = SEE_STATUS
+
+
+_MESSAGES = {
+    "service-down": _Message("service {name}", "service {name} is down: {either}", _SOON, ""),
+    "crash-loop": _Message("service {name}", "service {name} keeps restarting: {either}", _SOON, _SEE_OUTPUT),
+    # A release or a reboot takes a replica for some minutes.
+    "tasks-missing": _Message(patience=_START_SECONDS),
+    "no-spare": _Message("spare of {name}", "service {name} has {words}", _START_SECONDS),
+    "below-minimum": _Message("minimum of {name}", "service {name} has {words}", _SOON),
+    "job-failed": _Message("job {name}", "job {name} has failed: {either}", _SOON, _SEE_OUTPUT),
+    "job-unfinished": _Message("job {name}"),
+    "scheduled-run": _Message("job {name}", "job {name}: {both}", 0, _SEE_OUTPUT),
+    "node-not-ready": _Message("node {name}", "node {name} is down", _SOON, ""),
+}
 
 # An error may quote a command with a password, and a host does not know which words are secret. So a message has only
 # the part of an error that one of these patterns matches. The first pattern that matches counts.
@@ -30,8 +63,9 @@ _TASK_ERRORS = (
     r"executable file not found|bind source path does not exist|invalid mount config",
     r"address already in use|port is already allocated",
     r"no space left on device|permission denied|no such file or directory",
-    r"the node went down or was drained",
     r"starting container failed",
+    r"(update|rollback) (paused|rolled back) due to failure|rollback completed",
+    re.escape(HOST_LOST),
 )
 _BACKUP_ERRORS = (
     r"the repository is gone|its login is refused|its server does not answer|its certificate is not trusted",
@@ -59,63 +93,104 @@ def swarm_faults(swarm: Snapshot, configs: Sequence[Entry], networks: Mapping[st
     :param networks: verbose inspections of the networks of the services with a minimum, by ID.
     """
     faults = dict(_of_nodes(swarm.nodes))
-    for job in scheduled_jobs(configs, swarm):
-        if fault := job.fault(now):
-            faults[f"job {job.name}"] = _of_scheduled_job(job.name, fault)
+    failed_runs = {job.name: job.symptom(now) for job in scheduled_jobs(configs, swarm)}
     for service in swarm.services:
-        tasks = [task for task in swarm.tasks_of(service.name) if task.wanted != "remove"]
-        is_trial = TRIAL_LABEL in service.labels  # its update reports the result
-        if tasks and not (service.schedule or is_trial):
-            faults.update(_of_job(service, tasks, swarm) if service.is_job else _of_service(service, tasks, swarm, now))
-            faults.update(_of_minimum(service, swarm, networks))
+        if TRIAL_LABEL not in service.labels:  # its update reports the result
+            facts = ServiceFacts(
+                service,
+                swarm,
+                now,
+                missing_hosts=_abandoned_hosts(service, swarm),
+                replicas=_count_replicas(service, swarm, networks) if service.minimum else None,
+                failed_run=failed_runs.get(service.name),
+            )
+            faults.update(_of_service(facts))
     return faults
 
 
 def _of_nodes(nodes: Sequence[Node]) -> Iterator[tuple[str, Fault | None]]:
-    # Hosts that were joined by hand may differ only in their domain.
-    subjects = {node.id: f"node {node.labels.get(HOST_LABEL) or node.name or node.id}" for node in nodes}
     # A host that has joined again may still have its old entry.
-    working = {subjects[node.id] for node in nodes if node.ready}
-    for node in nodes:
-        if (subject := subjects[node.id]) in working:
-            continue
-        if node.down and not node.drained:
-            yield subject, Fault(f"{subject} is down", _PATIENCE)
-        else:
-            yield from planned(subject, "has been out of service").items()
+    working = {node.full_host for node in nodes if node.ready}
+    for node in (node for node in nodes if node.ready or node.full_host not in working):
+        for finding in check_node(NodeFacts(node)):
+            # A new leader calls all nodes unknown until they have reported to it.
+            is_planned = node.drained or not (node.ready or node.down)
+            work = "has been out of service" if is_planned else ""
+            yield from _announce(finding, finding.code, node.full_host, work).items()
+            if not node.ready:
+                yield f"{finding.subject}, manager-unreachable", None
 
 
-def _of_service(service: Service, tasks: Sequence[Task], swarm: Snapshot, now: int) -> Faults:
-    subject = f"service {service.name}"
-    if service.replicas == 0:
-        return {}
-    if loop := find_crash_loop(service, swarm, now):
-        text = f"{subject} keeps restarting: {_task_error(loop.cause)}"
-        return {subject: Fault(text, _PATIENCE, _show_output(service.name))}
-    if any(task.is_serving for task in tasks) or examine_service(service, tasks, swarm.nodes).running:
-        return {}
-    if state := _planned_state(service, tasks, swarm, now):
-        return planned(subject, state)
-    return {subject: Fault(f"{subject} is down: {_task_error(cause_of(tasks))}", _PATIENCE)}
+def _of_service(facts: ServiceFacts) -> Faults:
+    service = facts.service
+    faults: dict[str, Fault | None] = {}
+    findings = {_message_code(finding, facts): finding for finding in check_service(facts)}
+    if findings.keys() & {"service-down", "crash-loop"}:  # a lesser fault neither begins nor ends meanwhile
+        faults = dict.fromkeys(f"service {service.name}, {code}" for code in ("tasks-missing", "update-failed"))
+    # Swarm has removed the tasks of an old run, or has yet to create them.
+    if service.is_job and facts.tasks and not latest_run(service, facts.tasks):
+        faults[f"job {service.name}"] = None
+    explained = ("service-down", "tasks-missing") if "crash-loop" in findings else ()
+    for code, finding in findings.items():
+        if code and code not in explained:
+            faults.update(_announce(finding, code, service.name, _planned_work(code, finding, facts)))
+    return faults
 
 
-def _planned_state(service: Service, tasks: Sequence[Task], swarm: Snapshot, now: int) -> str:
-    """Return the planned work that keeps a service from running; empty if there is none."""
+def _message_code(finding: SwarmFinding, facts: ServiceFacts) -> str:
+    """Return an empty string for a note. A start is an exception, because it becomes a fault if it does not end."""
+    if finding.code != "starting":
+        return finding.code if finding.severity > Severity.NOTE else ""
+    if facts.service.is_job:
+        return "job-unfinished"
+    return "tasks-missing" if facts.has_running_task else "service-down"
+
+
+def _announce(finding: SwarmFinding, code: str, name: str, planned_work: str) -> Faults:
+    message, words, cause = _MESSAGES.get(code, _Message()), finding.symptom.words, finding.symptom.cause
+    kind = cause and _kind_of(cause, _TASK_ERRORS)
+    both = ": ".join(filter(None, (words or code, kind)))
+    fields = {"subject": finding.subject, "name": name, "code": code, "words": words}
+    alert, text, advice = (
+        template.format(both=both, either=kind or words, **fields)
+        for template in (message.alert, message.text, message.advice)
+    )
+    if planned_work:
+        return planned(alert, planned_work, alert.removesuffix(f", {code}"))
+    return {alert: Fault(text, message.patience, advice)}
+
+
+def _planned_work(code: str, finding: SwarmFinding, facts: ServiceFacts) -> str:
+    """Return the state of a service whose finding may be the result of planned work; else an empty string."""
+    if code == "job-unfinished":
+        return "has been unfinished"
+    if code == "service-down":
+        return _planned_outage(facts)
+    if code != "tasks-missing":
+        return ""
+    if finding.code == "starting":
+        return "has been starting"
+    is_draining = any(node.drained and facts.service.fits(node) for node in facts.swarm.nodes)
+    return "has been short of tasks, waiting for a drained node," if is_draining else ""
+
+
+def _planned_outage(facts: ServiceFacts) -> str:
+    swarm, tasks = facts.swarm, [task for task in facts.tasks if task.wanted != "remove"]
 
     def is_out_of_service(id_: str) -> bool:
         node = swarm.node(id_)
         return node is None or node.drained
 
-    bindings = (swarm.bindings[volume] for volume in service.bound_volumes & swarm.bindings.keys())
+    bindings = (swarm.bindings[volume] for volume in facts.service.bound_volumes & swarm.bindings.keys())
     if any(binding.stopped or (binding.node and is_out_of_service(binding.node)) for binding in bindings):
         return "has been stopped, waiting for its volume,"
     nodes = [task.node for task in tasks if task.node]
     if nodes and is_out_of_service(nodes[-1]):
         return "has been stopped, waiting for a drained node,"
-    return "has been starting" if _is_starting(tasks, now) else ""
+    return "has been starting" if not tasks or _is_starting(tasks, facts.now) else ""
 
 
-def _is_starting(tasks: Sequence[Task], now: int) -> bool:
+def _is_starting(tasks: Sequence[Task], now: float) -> bool:
     """Return True while a task gets its image or its first health check, unless it follows a failure."""
     *earlier, newest = tasks
     is_under_way = not (newest.has_ended or newest.state == "pending" or newest.wanted == "shutdown")
@@ -123,33 +198,19 @@ def _is_starting(tasks: Sequence[Task], now: int) -> bool:
     return is_under_way and not has_failed and now - unix_time(newest.created) < _START_SECONDS
 
 
-def _of_job(job: Service, tasks: Sequence[Task], swarm: Snapshot) -> Faults:
-    """Check the latest run of a job of a release."""
-    subject, state, run = f"job {job.name}", examine_service(job, tasks, swarm.nodes), latest_run(job, tasks)
-    if not run:  # Swarm has removed the tasks of an old run, or has yet to create them
-        return {subject: None}
-    is_over = all(task.has_ended for task in run)
-    if state.phase is Phase.FAILS or (is_over and state.cause):
-        text = f"{subject} has failed: {_task_error(cause_of(run, overcome=True))}"
-        return {subject: Fault(text, _PATIENCE, _show_output(job.name))}
-    return {} if is_over or state.phase is Phase.RUNS else planned(subject, "has been unfinished")
+def _abandoned_hosts(service: Service, swarm: Snapshot) -> list[str]:
+    """Return the former hosts of a global service that no node runs or takes. Swarm calls such a service complete."""
+    tasks = [task for task in swarm.tasks_of(service.name) if task.wanted != "remove"] if service.is_global else []
+    if any(task.is_serving for task in tasks) or any(node.open and service.fits(node) for node in swarm.nodes):
+        return []
+    return sorted({swarm.node_hosts.get(task.node, "a removed node") for task in tasks})
 
 
-def _of_minimum(service: Service, swarm: Snapshot, networks: Mapping[str, Entry]) -> Faults:
-    """Check a service with a minimum. A release or a reboot takes its spare replica for some minutes."""
-    name, minimum = service.name, service.minimum
-    if not minimum:
-        return {}
-    replicas = replicas_by_host(service, swarm, {task.id: Health.HEALTHY for task in swarm.tasks_of(name)})
+def _count_replicas(service: Service, swarm: Snapshot, networks: Mapping[str, Entry]) -> ReplicaCount:
+    replicas = replicas_by_host(service, swarm, {task.id: Health.HEALTHY for task in swarm.tasks_of(service.name)})
     # After an election, Swarm also calls a broken replica running. Only healthy ones are in its DNS.
     count = min([[*replicas.values()].count(Health.HEALTHY), *_tasks_in_dns(service, networks)])
-    if count > minimum:
-        return {}
-    seen, advice = f"{count} running, and its minimum is {minimum}", "`metalswarm status` shows what to do"
-    faults = {f"spare of {name}": Fault(f"service {name} has no replica to spare: {seen}", _START_SECONDS, advice)}
-    if count < minimum:
-        faults[f"minimum of {name}"] = Fault(f"service {name} has too few replicas: {seen}", _PATIENCE, advice)
-    return faults
+    return ReplicaCount(count, f"{count} running, and its minimum is {service.minimum}")
 
 
 def _tasks_in_dns(service: Service, networks: Mapping[str, Entry]) -> Iterator[int]:
@@ -157,16 +218,6 @@ def _tasks_in_dns(service: Service, networks: Mapping[str, Entry]) -> Iterator[i
     for network in (networks[id_] for id_ in service.networks):
         if network.get("Containers"):
             yield len(part(network, "Services", service.name).get("Tasks") or ())
-
-
-def _task_error(error: str) -> str:
-    return _kind_of(error, _TASK_ERRORS) if error else "no task is running"
-
-
-def _of_scheduled_job(name: str, fault: str) -> Fault:
-    if failure := re.match(r"(its run of .*? failed on [^:]+): (.*)", fault, re.DOTALL):
-        return Fault(f"job {name}: {failure[1]}: {_kind_of(failure[2], _TASK_ERRORS)}", advice=_show_output(name))
-    return Fault(f"job {name}: {fault}")
 
 
 def backup_fault(subject: str, error: str) -> Fault:
@@ -184,10 +235,6 @@ def certificate_fault(text: str) -> Fault:
     if not error:
         return Fault(what, 70)
     return Fault(f"{what}: {_kind_of(error, _ORDER_ERRORS)}", 70, "`metalswarm status` shows the whole error")
-
-
-def _show_output(service: str) -> str:
-    return f"`metalswarm logs {service}` shows its output"
 
 
 def _kind_of(error: str, kinds: Sequence[str]) -> str:

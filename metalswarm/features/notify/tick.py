@@ -15,7 +15,7 @@ from typing import Any
 from metalswarm.cluster.timer_records import NOTIFY_RECORD, content_of, records_in
 from metalswarm.features.notify.alerts import Alerts, Fault, Faults, planned
 from metalswarm.features.notify.certificates import expiry_faults
-from metalswarm.features.notify.conditions import SUBJECT, stated_faults
+from metalswarm.features.notify.conditions import SUBJECT, container_faults
 from metalswarm.features.notify.faults import backup_fault, certificate_fault, swarm_faults
 from metalswarm.features.notify.routes import ROUTES_SECONDS, ask_proxy, has_proxy, publish, route_faults
 from metalswarm.features.notify.webhook import LINES_PER_POST, Undelivered, ping, post
@@ -78,7 +78,7 @@ class Tick:
     def run(self) -> None:
         faults = {**self._ask_engine(), **self._backup_faults(), **expiry_faults(self._settings.host, self._now)}
         before = Alerts.of(self._memory.alerts)
-        self._announce(before, {**faults, **self._stated_faults(before)}, self._remember)
+        self._announce(before, {**faults, **self._container_faults(before)}, self._remember)
         for error in sorted({*self._errors} - {*self._memory.errors}):
             print(error)
         self._memory.errors = sorted({*self._errors})
@@ -175,11 +175,11 @@ class Tick:
         print("\n".join(f"posted: {line}" for line in lines))
         store(replace(alerts, unsent=alerts.unsent[LINES_PER_POST:]))
 
-    def _stated_faults(self, before: Alerts) -> Faults:
+    def _container_faults(self, before: Alerts) -> Faults:
         """Without an answer, no condition counts as resolved."""
         with suppress(EngineError):  # as when a container has just ended
             if self._engine.is_running():
-                return stated_faults(self._engine, self._settings.host)
+                return container_faults(self._engine, self._settings.host)
         return dict.fromkeys(subject for subject in before.active if subject.startswith(SUBJECT))
 
     def _backup_faults(self) -> Faults:

@@ -112,6 +112,11 @@ class Checkup:
         return self.health is Health.STARTING and len(self.marks) > 1
 
     @property
+    def is_explained(self) -> bool:
+        """True if its own progress or trouble is known, so that the errors of earlier tasks do not matter."""
+        return self.is_stuck or bool(self.condition) or self.is_advancing
+
+    @property
     def result(self) -> str:
         """The most telling words of its latest check; empty if there are none."""
         return self.stated.condition or self.stated.progress or self.last_line

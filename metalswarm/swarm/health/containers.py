@@ -12,11 +12,12 @@ from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import Cancelled, MetalError
 from metalswarm.host.connection import connect
+from metalswarm.model.endpoints import checked_endpoints, lacks_endpoint
 from metalswarm.model.labels import SERVICE_LABEL
 from metalswarm.model.replicas import Health
 from metalswarm.parallel import in_parallel
 from metalswarm.swarm.health.checkup import Checkup, Usage
-from metalswarm.swarm.health.state import checked_endpoints, has_failed_last_check, health_of, lacks_endpoint, task_in
+from metalswarm.swarm.health.state import has_failed_last_check, health_of, task_in
 from metalswarm.swarm.tasks.task_errors import masked_task_output, withheld_because
 
 _Entry = Mapping[str, Any]

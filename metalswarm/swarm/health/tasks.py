@@ -4,10 +4,12 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 
-from metalswarm.advice import UP, Problem
+from metalswarm.advice import UP
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import Cancelled, MetalError
+from metalswarm.model.facts import Symptom
+from metalswarm.model.finding import Cure
 from metalswarm.model.node import Node
 from metalswarm.model.replicas import Health
 from metalswarm.model.service import Service
@@ -108,9 +110,9 @@ def as_starting(tasks: Iterable[Task], ailing: Iterable[Ailing]) -> list[Task]:
     return [replace(task, state="starting") if task.id in ids else task for task in tasks]
 
 
-def describe_unlisted(ailing: Iterable[Ailing]) -> dict[str, Problem]:
-    """Return the problem of each service that has a task outside the DNS, by its name."""
-    return {one.name: Problem(str(one), one.cure) for one in ailing if one.health is Health.UNLISTED}
+def describe_unlisted(ailing: Iterable[Ailing]) -> dict[str, Symptom]:
+    """Return the symptom of each service that has a task outside the DNS, by its name."""
+    return {one.name: Symptom(str(one), cure=Cure(one.cure)) for one in ailing if one.health is Health.UNLISTED}
 
 
 def _may_answer(node: Node, silent: Collection[str]) -> bool:

@@ -1,15 +1,17 @@
 """Next steps for a service that does not run, from the error of its tasks and from the rest of its swarm."""
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from metalswarm.advice import Problem, on_host
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
 from metalswarm.docker.image import full_name
+from metalswarm.model.checks import await_swarm
 from metalswarm.model.constraints import with_volumes
+from metalswarm.model.facts import Symptom
+from metalswarm.model.finding import DOCTOR, REFRESH, Cure, Edit, Look, Run
 from metalswarm.model.labels import BUILT_LABEL, FOR_HOSTS, VOLUME_LABEL
 from metalswarm.model.service import Service
 from metalswarm.model.service_state import KNOWN_TO_FAIL, TIME_LIMIT
@@ -28,21 +30,23 @@ _NO_LOGIN = r"denied|unauthorized|authentication|login"
 _LIMITED = r"(?i)too ?many ?requests|rate limit|(?:status|code|HTTP):? 429\b"
 _FAULTY = r"(?i)internal server error|bad gateway|unavailable|gateway time|(?:status|code|HTTP):? 5\d\d\b"
 _NO_SPACE = r"no space left"
-_NO_GOSSIP = (
-    "run `metalswarm doctor`, which checks the ports between the hosts. If it finds nothing, restart Docker Engine on "
-    "the named hosts, which restarts the containers there"
+_NO_GOSSIP = Cure(
+    t"run {DOCTOR}, which checks the ports between the hosts",
+    remark=". If it finds nothing, restart Docker Engine on the named hosts, which restarts the containers there",
 )
 # Longest list of hosts in one advice.
 _SHOWN = 5
 
 
 @dataclass(frozen=True)
-class PortProblem(Problem):
+class PortProblem:
     """A problem with the published ports of a service.
 
     :ivar is_warning: the ports could not be checked, or a host's kernel is unable to forward them.
     """
 
+    what: str
+    next_step: str
     is_warning: bool = False
 
 
@@ -66,7 +70,7 @@ class SwarmServices(Snapshot):
     unsupplied: Mapping[str, Sequence[str]] = field(default_factory=dict)
     closed_ports: Mapping[str, PortProblem] = field(default_factory=dict)
     redundancy: Mapping[str, Redundancy] = field(default_factory=dict)
-    unlisted: Mapping[str, Problem] = field(default_factory=dict)
+    unlisted: Mapping[str, Symptom] = field(default_factory=dict)
     checkups: Mapping[str, Checkup] = field(default_factory=dict)
 
 
@@ -91,17 +95,17 @@ def settings_of(fleet: Fleet, cluster: ClusterSpec | None) -> dict[str, Any]:
     return {"hosts": hosts, "files": {name: stack.files[0] for name, stack in cluster.stacks.items()}}
 
 
-def advise(seen: SwarmServices, name: str, error: str) -> str:
+def find_cure(seen: SwarmServices, name: str, error: str) -> Cure:
     """Return what to do about the error of a service's tasks.
 
     :param name: of the service in Docker.
     """
-    return _Case(seen, name, error, seen.by_name.get(name)).next_step()
+    return _Case(seen, name, error, seen.by_name.get(name)).cure()
 
 
-def await_swarm(what: str) -> str:
-    """Return the advice for a state that ends by itself."""
-    return f"run `metalswarm status` again in a minute: Swarm is {what}"
+def advise(seen: SwarmServices, name: str, error: str) -> str:
+    """Return that cure as the next step of an error."""
+    return find_cure(seen, name, error).text()
 
 
 def needs_login(answer: str) -> bool:
@@ -132,8 +136,8 @@ def pull_advice(image: str, answer: str, host: str = "the host") -> str:
     return cure if "@" in image else f"{cure}; or {_push(image)}"
 
 
-def _push(image: str) -> str:
-    return f"run `metalswarm image push {image}`, which sends it from your local Docker to all hosts"
+def _push(image: str) -> Cure:
+    return Cure(t"run {Run('metalswarm image push', image)}, which sends it from your local Docker to all hosts")
 
 
 @dataclass(frozen=True)
@@ -145,12 +149,12 @@ class _Case:
     error: str
     service: Service | None
 
-    def next_step(self) -> str:
+    def cure(self) -> Cure:
         # Sources: swarmkit, manager/scheduler/filter.go (Explain); moby, daemon/cluster/executor/container/errors.go.
-        steps = (
+        steps: Sequence[tuple[str, Callable[[re.Match[str]], Cure | Look]]] = (
             # The last output of a container is part of these errors. So they come first.
-            (r"unhealthy container", lambda _: self._edit("correct `healthcheck`, or what it checks,") + self._logs),
-            (r"non-zero exit \(137\)", lambda _: self._edit("raise `resources.limits.memory`") + self._logs),
+            (r"unhealthy container", lambda _: self._edit_by_logs("correct `healthcheck`, or what it checks,")),
+            (r"non-zero exit \(137\)", lambda _: self._edit_by_logs("raise `resources.limits.memory`")),
             (TIME_LIMIT, lambda _: self._edit("correct the job, or raise `metalswarm.timeout`,")),
             (f"non-zero exit|{KNOWN_TO_FAIL}", self._crash),
             (r"^(manually requested )?rollback( completed)?$", self._rolled_back),
@@ -160,123 +164,125 @@ class _Case:
             (STAYS_CLOSED, lambda _: _NO_GOSSIP),
             (r"max replicas per node", lambda _: self._enlarge("raise `max_replicas_per_node`")),
             (r"insufficient resources", self._resources),
-            (r"missing plugin", lambda _: f"install the plugin that {self.name} needs on the hosts"),
+            (r"missing plugin", lambda _: Look(f"install the plugin that {self.name} needs on the hosts")),
             (r"unsupported platform", lambda _: self._edit("set an image for the processor of the hosts as `image`")),
             (r"bind source path does not exist: (\S+)", self._folder),
             # Swarm also counts nodes that the service does not want. So the other reasons come first.
             (r"not available for new tasks|constraints not satisfied", self._placement),
         )
         for pattern, step in steps:
-            if found := re.search(pattern, self.error):
-                return step(found)
-        return f"run {self._docker(f'service ps --no-trunc {self.name}')}, which shows the error of each task"
+            if match := re.search(pattern, self.error):
+                return Cure(step(match))
+        return Cure(t"run {self._docker(f'service ps --no-trunc {self.name}')}, which shows the error of each task")
 
-    def _crash(self, _: re.Match[str]) -> str:
+    def _crash(self, _: re.Match[str]) -> Cure:
         is_built = self.service is not None and BUILT_LABEL in self.service.labels
-        what = "correct the code or the configuration" if is_built else "correct the configuration"
-        return self._edit(what) + self._logs
+        return self._edit_by_logs("correct the code or the configuration" if is_built else "correct the configuration")
 
-    def _resources(self, _: re.Match[str]) -> str:
-        step = self._enlarge("lower `resources.reservations`")
+    def _resources(self, _: re.Match[str]) -> Cure:
+        cure = self._enlarge("lower `resources.reservations`")
         if not (self.service and self.service.starts_first):
-            return step
-        return f"{step}. Its update needs room for one more task, unless you set `update_config.order: stop-first`"
+            return cure
+        room = ". Its update needs room for one more task, unless you set `update_config.order: stop-first`"
+        return Cure(cure, remark=room)
 
-    def _edit(self, what: str) -> str:
+    def _edit(self, what: str) -> Look:
         """Return the edit of the service, with its name and file as the user has written them."""
         stack = self.service.stack if self.service else ""
         if file := self.seen.files.get(stack):
-            return f"{what} of the service `{self.name.removeprefix(f'{stack}_')}` in {file}"
-        return f"{what} of the service {self.name}"
+            return Look(f"{what} of the service `{self.name.removeprefix(f'{stack}_')}` in {file}")
+        return Look(f"{what} of the service {self.name}")
 
-    def _docker(self, command: str) -> str:
-        return on_host(self.seen.manager, f"docker {command}")
+    def _edit_by_logs(self, what: str) -> Cure:
+        logs = self._docker(f"service logs --tail 100 {self.name}")
+        return Cure(self._edit(what), remark=t". {logs} shows its output")
 
-    @property
-    def _logs(self) -> str:
-        return f". {self._docker(f'service logs --tail 100 {self.name}')} shows its output"
+    def _docker(self, command: str) -> Run:
+        return Run.on_host(self.seen.manager, f"docker {command}")
 
-    def _rolled_back(self, found: re.Match[str]) -> str:
-        keep = self._edit("first change the settings")
-        return f"run `pulumi up --refresh`, which deploys {self.name} as its file says. To keep the rollback, {keep}"
+    def _rolled_back(self, _: re.Match[str]) -> Cure:
+        keep = t". To keep the rollback, {self._edit('first change the settings')}"
+        return Cure(t"run {REFRESH}, which deploys {self.name} as its file says", remark=keep)
 
-    def _image(self, found: re.Match[str]) -> str:
-        image, answer = found[1], found[2] or ""
+    def _image(self, match: re.Match[str]) -> Cure:
+        image, answer, edit = match[1], match[2] or "", self._edit("correct `image`")
         if self.service and self.service.labels.get(BUILT_LABEL) == FOR_HOSTS:
-            return "run `pulumi up --refresh`, which sends the image to the hosts that lack it"
+            return Cure(t"run {REFRESH}, which sends the image to the hosts that lack it")
         if any(re.search(cause, answer) for cause in (_LIMITED, _FAULTY, _NO_SPACE)):
-            return pull_advice(image, answer)
+            return Cure(pull_advice(image, answer))
         if "@" in image and not answer:  # the registry had the image when Docker resolved its digest
-            return f"run {self._docker(f'pull {image}')}, which shows the answer of the registry"
+            return Cure(t"run {self._docker(f'pull {image}')}, which shows the answer of the registry")
         if "@" in image and re.search(_NO_REGISTRY, answer):
-            return pull_advice(image, answer)
+            return Cure(pull_advice(image, answer))
         if not answer or re.search(_NO_REGISTRY, answer):
-            return f"{_push(image)}; or {self._edit('correct `image`')}"
+            return Cure(_push(image), remark=t"; or {edit}")
         if re.search(_NO_LOGIN, answer):
-            return self._edit("correct `image`") + ", or add the login of its registry to `registries`"
-        return self._edit("correct `image`") + f", because the registry does not have {image}"
+            return Cure(t"{edit}, or add the login of its registry to `registries`")
+        return Cure(t"{edit}, because the registry does not have {image}")
 
-    def _reopen(self) -> str:
-        """Return the advice for hosts that somebody has closed for the service; empty if there are none."""
+    def _reopen(self) -> Cure | None:
+        """Return the cure for hosts that somebody has closed for the service; None if there are none."""
         hosts = sorted(_closed(self.service, self.seen)) if self.service else []
-        return f"run `pulumi up --refresh`, which lets {names_in_short(hosts)} run tasks again" if hosts else ""
+        return Cure(t"run {REFRESH}, which lets {names_in_short(hosts)} run tasks again") if hosts else None
 
-    def _bring_back(self, name: str) -> str:
+    def _bring_back(self, name: str) -> Edit | Look:
         host = self.seen.hosts.get(name)
         if host and not host.hold and host.availability is not Availability.ACTIVE:
-            return f"set `pools.{host.pool}.availability: active` in the stack file"
-        return f"bring {name} back"
+            return Edit(f"pools.{host.pool}.availability", "active")
+        return Look(f"bring {name} back")
 
-    def _enlarge(self, what: str) -> str:
-        return self._reopen() or f"{self._edit(what)}, or add workers"
+    def _enlarge(self, what: str) -> Cure:
+        return self._reopen() or Cure(t"{self._edit(what)}, or add workers")
 
-    def _placement(self, found: re.Match[str]) -> str:
+    def _placement(self, _: re.Match[str]) -> Cure:
+        edit = self._edit("correct `placement`")
         if self.service is None:
-            return self._edit("correct `placement`")
+            return Cure(edit)
         service, reopen = self.service, self._reopen()
         for volume in sorted(service.bound_volumes):
             for node in self.seen.nodes:
                 if f"{VOLUME_LABEL}{volume}" in node.labels and not node.open:
-                    return (
-                        f"{reopen or self._bring_back(node.host)}. {service.name} waits for {node.host}, which has "
-                        f"volume {volume}. If {node.host} is dead, run `metalswarm heal {node.host}`"
-                    )
+                    waits = f". {service.name} waits for {node.host}, which has volume {volume}"
+                    heal = t". If {node.host} is dead, run {Run('metalswarm heal', node.host)}"
+                    return Cure(reopen or self._bring_back(node.host), remark=(waits, heal))
         if reopen:
             return reopen
         free = service.with_constraints(with_volumes(service.constraints))
         if service.bound_volumes and any(node.open and free.fits(node) for node in self.seen.nodes):
-            return f"run `pulumi up --refresh`, which brings {service.name} and its volumes to one host"
+            return Cure(t"run {REFRESH}, which brings {service.name} and its volumes to one host")
         unmet = [
             one
             for one in with_volumes(service.constraints)
             if not any(node.open and service.with_constraints((one,)).fits(node) for node in self.seen.nodes)
         ]
-        cause = f": no active host has {' and '.join(unmet)}" if unmet else ": no active host has all it asks for"
-        return self._edit("correct `placement`") + f", or the `labels` of a pool{cause}"
+        lacking = " and ".join(unmet) or "all it asks for"
+        return Cure(t"{edit}, or the `labels` of a pool: no active host has {lacking}")
 
-    def _port(self, found: re.Match[str]) -> str:
+    def _port(self, _: re.Match[str]) -> Cure:
         own = self.service.host_ports if self.service else frozenset()
         for other in self.seen.services:
             if other.name != self.name and (ports := own & other.host_ports):
                 edit = self._edit(f"change the published port {min(ports)[0]}")
-                return f"{edit}, because service {other.name} has it too"
+                return Cure(t"{edit}, because service {other.name} has it too")
         is_global, ready = self.service and self.service.is_global, {node.id for node in self.seen.nodes if node.open}
         if self.service and is_global and self.service.starts_first:
-            return f"{self._edit('remove `order: start-first`')}: a host can publish a port once"
+            return Cure(t"{self._edit('remove `order: start-first`')}: a host can publish a port once")
         if is_global or any(task.is_ending and task.node in ready for task in self.seen.tasks_of(self.name)):
             return self._reopen() or await_swarm(f"stopping an old task of {self.name}, which still has the port")
-        return self._reopen() or f"{self._edit('lower `replicas`')}, or add workers: a host can publish a port once"
+        edit = self._edit("lower `replicas`")
+        return self._reopen() or Cure(t"{edit}, or add workers: a host can publish a port once")
 
-    def _taken_port(self, found: re.Match[str]) -> str:
-        user = found[1] or "another program"
-        return self._edit("change the published port") + f", or end what uses it: {user}"
+    def _taken_port(self, match: re.Match[str]) -> Cure:
+        user = match[1] or "another program"
+        return Cure(t"{self._edit('change the published port')}, or end what uses it: {user}")
 
-    def _folder(self, found: re.Match[str]) -> str:
+    def _folder(self, match: re.Match[str]) -> Cure:
         service = self.service
         hosts = sorted(node.host for node in self.seen.nodes if node.open and service and service.fits(node))
         if not hosts or len(hosts) > _SHOWN:
-            return f"create {found[1]} on the hosts, for example with a hook"
-        return f"run {' and '.join(on_host(host, f'mkdir -p {found[1]}') for host in hosts)}; or mount it there"
+            return Cure(Look(f"create {match[1]} on the hosts, for example with a hook"))
+        commands = Cure.join(" and ", (Run.on_host(host, f"mkdir -p {match[1]}") for host in hosts))
+        return Cure(t"run {commands}", remark="; or mount it there")
 
 
 def missing_hosts(service: Service, seen: SwarmServices) -> list[str]:

@@ -23,7 +23,7 @@ def proxy(world, monkeypatch):
     command.chmod(0o755)
     monkeypatch.setattr(routes, "HTTPS_COMMAND", str(command))
     for name, node in world.nodes.items():
-        node["ManagerStatus"] = {"Leader": name == "n1"}
+        node["ManagerStatus"] = {"Leader": name == "n1", "Reachability": "reachable"}
     return lambda *faults: world.write("report", json.dumps(asdict(RouteReport([*faults]))))
 
 

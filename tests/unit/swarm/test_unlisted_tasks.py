@@ -2,7 +2,7 @@
 
 import pytest
 
-from metalswarm.swarm.health.state import lacks_endpoint
+from metalswarm.model.endpoints import lacks_endpoint
 
 OWN, OTHER = "a" * 64, "b" * 64
 NETWORK = {"Driver": "overlay", "Containers": {"container": {"EndpointID": OWN}}}
