@@ -5,19 +5,14 @@ import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-UP = "run `pulumi up --refresh`"
-"""The state does not know what happened since the last update, so an update without a refresh would change nothing."""
+from metalswarm.model.finding import DOCTOR, REFRESH, Cure, Run
+
+UP = f"run {REFRESH}"
+TEST_CONNECTIONS = Cure(t"run {DOCTOR}, which tests the connections")
 
 _BETWEEN_BACKTICKS = re.compile(r"`[^`]+`")
 # At the beginning of a command, also after another one.
 _PROGRAM = re.compile(r"(?:(?<=`)|(?<=[|;&(] )|(?<=\())metalswarm (?=\w)")
-# Options of `metalswarm ssh` come before the host.
-_OF_A_STACK = re.compile(
-    r"\b(pulumi (?:cancel|config set|destroy|preview|refresh|state (?:remove|rename|untaint)|up)|"
-    r"metalswarm (?:bmc password|image push|image remove|"
-    r"backup|console|consul|context|discover|doctor|heal|known_hosts|measure|plan|power|recover|report|restore|scale|"
-    r"exec|logs|ps|run|ssh|status|volume (?:accept|backup|ls|password|prune|purge|restore|snapshots)))\b"
-)
 
 
 @dataclass(frozen=True)
@@ -30,7 +25,7 @@ class Problem:
 
 def naming_stack(text: str, stack: str) -> str:
     """Add the stack to each command between backticks, because a command without it uses the selected one."""
-    return _BETWEEN_BACKTICKS.sub(lambda found: _OF_A_STACK.sub(rf"\1 --stack {stack}", found[0], count=1), text)
+    return Cure(text).text(stack)
 
 
 def naming_program(text: str, program: str) -> str:
@@ -43,7 +38,7 @@ def on_host(host: str, command: str) -> str:
 
     :param host: name in the inventory.
     """
-    return f"`metalswarm ssh {host} {shlex.quote(command)}`"
+    return str(Run.on_host(host, command))
 
 
 def by_bmc(host: str, *, console: bool = True, power: str = "", force: bool = False) -> str:
@@ -124,16 +119,10 @@ def disk_read_only(host: str, folders: Sequence[str] = ("/",)) -> str:
     )
 
 
-def lock_held(host: str, holder: str) -> str:
-    """Return the advice for a package manager that another process uses.
-
-    :param holder: that process, as `pid 123 (name)`.
-    """
-    pid = holder.split()[1]
-    return (
-        f"wait for that process with {on_host(host, f'tail --pid={pid} --follow /dev/null')}. "
-        f"If it hangs, end it: {on_host(host, f'kill {pid}')}"
-    )
+def lock_held(host: str, pid: int) -> Cure:
+    """Return the cure for a package manager that another process uses."""
+    wait, kill = Run.on_host(host, f"tail --pid={pid} --follow /dev/null"), Run.on_host(host, f"kill {pid}")
+    return Cure("wait for that process with ", wait, remark=t". If it hangs, end it: {kill}")
 
 
 def not_root(host: str, user: str, *, sudo: bool, said: str) -> str:

@@ -24,7 +24,7 @@ from metalswarm.logs.logged_http import LoggedClient
 from metalswarm.paths import path_exists
 from metalswarm.pki.authority import Authority, trusted
 from metalswarm.pki.certificates import client_certificate
-from metalswarm.pki.expiry import EXPIRED, expiries_of, renewal_step
+from metalswarm.pki.expiry import EXPIRED, expiries_of, renewal
 from metalswarm.portainer.console import console_url
 from metalswarm.project.stack import named_cluster, open_stack
 from metalswarm.settings.access import with_port
@@ -255,15 +255,15 @@ def _warn_of_expiry(host: HostSpec, answer: httpx.Response, skipped: list[HostSp
         typer.echo(f"warning: {_expired(skipped)}", err=True)
     certificate = answer.extensions["network_stream"].get_extra_info("ssl_object").getpeercert()
     end = datetime.fromtimestamp(ssl.cert_time_to_seconds(certificate["notAfter"]), UTC)
-    for one in expiries_of(host, datetime.now(UTC), engine=end.isoformat()):
-        if one.soon:
-            typer.echo(f"warning: {host.name}: {one}\n  next: {one.next_step}", err=True)
+    for expiry in expiries_of(host, datetime.now(UTC), engine=end.isoformat()):
+        if finding := expiry.finding:
+            typer.echo(f"warning: {host.name}: {finding.text}\n  next: {finding.cure}", err=True)
 
 
 def _expired(managers: list[HostSpec]) -> MetalError:
     return MetalError(
         f"the certificate of Docker Engine has expired on {', '.join(host.name for host in managers)}",
-        next_step=renewal_step(managers[0], "engine"),
+        next_step=str(renewal(managers[0], "engine")),
     )
 
 

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from metalswarm.advice import naming_stack
 from metalswarm.cli.interrupt import begin_run
 
 if TYPE_CHECKING:
@@ -66,7 +65,7 @@ def doctor(
 
 
 def _check_codes(codes: list[str]) -> None:
-    from metalswarm.commands.doctor.findings import check_codes
+    from metalswarm.commands.doctor.codes import check_codes
 
     check_codes(codes)
 
@@ -106,12 +105,13 @@ def _print(found: Report, stack: str | None) -> None:
                 console.print(f"{name}: {_LABELS.get(check, check)}: {word.state}: {word.detail}", soft_wrap=True)
     for name, host in hosts:
         for finding in host.findings:
-            shown = "ignored" if finding.ignored else finding.code
-            console.print(f"\n{name}: {finding.what} [{shown}]", style="dim" if finding.ignored else "", soft_wrap=True)
-            for event in () if finding.ignored else finding.events:
+            if finding.code in host.ignored:
+                console.print(f"\n{name}: {finding.text} [ignored]", style="dim", soft_wrap=True)
+                continue
+            console.print(f"\n{name}: {finding.text} [{finding.code}]", soft_wrap=True)
+            for event in host.events_of(finding):
                 console.print(f"  event log: {event}", soft_wrap=True)
-            if finding.next_step and not finding.ignored:
-                step = naming_stack(finding.next_step, stack) if stack else finding.next_step
+            if step := finding.next_step(stack or ""):
                 console.print(f"  next: {step}", soft_wrap=True)
     if not any(host.findings for _, host in hosts):
         console.print("\nNo problems found.")

@@ -11,7 +11,7 @@ from typing import Annotated
 import typer
 
 from metalswarm.cli.status import observe_stack
-from metalswarm.commands.proposals.heal import Finding, heal, next_step_after
+from metalswarm.commands.proposals.heal import Proposal, heal, next_step_after
 from metalswarm.commands.review.markdown import plain
 from metalswarm.commands.review.pull_request import Repository
 from metalswarm.errors import InputError
@@ -56,32 +56,32 @@ def heal_command(
         return
     settings = StackSettings.open(stack)
     _, found = observe_stack(stack)
-    findings = heal(settings.draft, found, hosts or (), restores=not pull_request, powered_off=powered_off)
+    proposals = heal(settings.draft, found, hosts or (), restores=not pull_request, powered_off=powered_off)
     has_fault = bool(found.unreadable) or not found.good
-    for finding in findings:
-        typer.echo(finding.what)
-        for line in finding.edits:
+    for proposal in proposals:
+        typer.echo(proposal.what)
+        for line in proposal.edits:
             typer.echo(f"  {line}")
     if settings.program and settings.draft.changes:
         typer.echo(settings.program.advice())
         raise typer.Exit(1)
     name = settings.stack.rpartition("/")[2]
     branch = f"{_BRANCH}{name}"
-    title = f"Heal {name}: {'; '.join(finding.what for finding in findings if finding.edits)}"[:200]
+    title = f"Heal {name}: {'; '.join(proposal.what for proposal in proposals if proposal.edits)}"[:200]
     if repository and settings.draft.changes and (declined := repository.declined_pull(branch, title)):
         typer.echo(f"{declined['html_url']} was closed without a merge, so it is not opened again")
     elif settings.draft.changes:
         changed = settings.write()
         print_difference(changed)
         if repository:
-            _propose(repository, settings, changed, findings, branch, title)
+            _propose(repository, settings, changed, proposals, branch, title)
         else:
-            typer.echo(f"next: {next_step_after(findings)}")
-    elif not findings:
+            typer.echo(f"next: {next_step_after(proposals)}")
+    elif not proposals:
         typer.echo("no edit heals it" if has_fault else "nothing to heal")
         if found.next_step:
             typer.echo(f"next: {found.next_step}")
-    if not all(finding.edits for finding in findings) or (has_fault and not findings):
+    if not all(proposal.edits for proposal in proposals) or (has_fault and not proposals):
         raise typer.Exit(1)
 
 
@@ -89,7 +89,7 @@ def _propose(
     repository: Repository,
     settings: StackSettings,
     changed: Mapping[Path, tuple[str, str]],
-    findings: Sequence[Finding],
+    proposals: Sequence[Proposal],
     branch: str,
     title: str,
 ) -> None:
@@ -104,7 +104,7 @@ def _propose(
     server = os.environ.get("GITHUB_SERVER_URL")
     remote = f"{server}/{os.environ['GITHUB_REPOSITORY']}" if server else "origin"
     must_git(folder, "push", "--quiet", "--force", remote, f"{commit}:refs/heads/{branch}")
-    lines = [f"- {plain(one.what)}\n" + "".join(f"  - {plain(line)}\n" for line in one.edits) for one in findings]
+    lines = [f"- {plain(one.what)}\n" + "".join(f"  - {plain(line)}\n" for line in one.edits) for one in proposals]
     body = "".join(lines) + "\nNothing happens before you merge this. To decline, close it."
     base = os.environ.get("GITHUB_REF_NAME") or git(folder, "rev-parse", "--abbrev-ref", "HEAD")
     pull = repository.create_pull(branch, base, title, body)

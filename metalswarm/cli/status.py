@@ -14,20 +14,18 @@ from rich.text import Text
 
 from metalswarm.cli.interrupt import begin_run
 from metalswarm.cluster.verdict import Check
-from metalswarm.commands.status.findings import LAYERS, NOT_ASKED
+from metalswarm.commands.status.findings import LABELS, LAYERS, NOT_ASKED
 from metalswarm.commands.status.report import FleetStatus, unknown_health
 from metalswarm.commands.status.stacks import StackStatus
 from metalswarm.errors import InputError
 from metalswarm.local.local_files import is_locked
+from metalswarm.model.finding import Cure
 from metalswarm.settings.validate import known_names, natural
 from metalswarm.volumes.inspecting.status import VolumeState, VolumeStatus
 
 if TYPE_CHECKING:
     from metalswarm.project.stack import LastUpdate
 
-
-# "manager" alone means a Swarm manager.
-_LABELS = {"manager": "container manager"}
 
 app = typer.Typer()
 
@@ -140,7 +138,7 @@ def _with_unfinished(stacks: Sequence[StackStatus], last: LastUpdate) -> Iterato
 def _print(found: FleetStatus) -> None:
     has_health = any(host.hardware.state != NOT_ASKED.state for host in found.hosts.values())
     columns = (*LAYERS, "hardware") if has_health else LAYERS
-    table = _table("host", "address", "purpose", *(_LABELS.get(column, column) for column in columns))
+    table = _table("host", "address", "purpose", *(LABELS.get(column, column) for column in columns))
     hosts = sorted(found.hosts.items(), key=lambda item: natural(item[0]))
     for name, host in hosts:
         purpose = f"{host.purpose} {host.cluster}" if host.cluster else host.purpose
@@ -180,8 +178,8 @@ def _faults(found: FleetStatus) -> Iterator[str]:
         for fault in found.hosts[name].faults.items():
             faults.setdefault(fault, []).append(name)
     for (layer, what), names in faults.items():
-        yield f"{', '.join(names)}: {_LABELS.get(layer, layer)}: {what}"
-    yield from (problem.what for problem in (*found.problems, *found.strangers, *found.upkeep))
+        yield f"{', '.join(names)}: {LABELS.get(layer, layer)}: {what}"
+    yield from (fault.text for fault in found.fleet_faults)
 
 
 def _stated(found: FleetStatus) -> Iterator[str]:
@@ -190,7 +188,7 @@ def _stated(found: FleetStatus) -> Iterator[str]:
     for one in found.conditions:
         if found.updating:
             yield f"service {one.service}: {one.condition}"
-        if (cure := found.completed(one.stated.cure)) not in step:
+        if (cure := Cure(one.stated.cure).text(found.stack)) not in step:
             yield f"service {one.service} on {one.host} advises: {cure}"
 
 

@@ -1,7 +1,7 @@
 """Results that several decisions share."""
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 
@@ -35,12 +35,19 @@ class Check:
     :ivar good: True if correct, False if something needs a repair, None if unknown.
     :ivar detail: one more line.
     :ivar next_step: what to do, if an error said so.
+    :ivar cause: the fault alone, if `state` also has a role or a version.
     """
 
     state: str
     good: bool | None = None
     detail: str = ""
     next_step: str = ""
+    cause: str = field(default="", compare=False)
+
+    @property
+    def code(self) -> str:
+        """Stable name of the result, on which decisions rely."""
+        return self.cause or self.state
 
     def to_dict(self) -> dict[str, Any]:
         values = {"state": self.state, "good": self.good, "detail": self.detail}

@@ -5,9 +5,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, ClassVar
 
-from metalswarm.advice import Problem
+from metalswarm.advice import TEST_CONNECTIONS, Problem
 from metalswarm.context import Context
 from metalswarm.errors import Cancelled
+from metalswarm.model.finding import Cure, Finding
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.models.features import feature_modules
 from metalswarm.settings.spec import ClusterSpec, Fleet
@@ -42,7 +43,7 @@ class FeatureStatus(ABC):
         """The checked thing, as in "the floating address 10.77.0.100"."""
 
     @abstractmethod
-    def problems(self) -> Sequence[Problem]:
+    def problems(self) -> Sequence[Finding | Problem]:
         """Return the faults. With any, `status` fails."""
 
     @abstractmethod
@@ -70,9 +71,10 @@ class Unexamined(FeatureStatus):
     def subject(self) -> str:
         return f"the feature `{self.feature}`"
 
-    def problems(self) -> list[Problem]:
-        step = "run `metalswarm doctor`, which tests the connections. A host or this machine may only be busy"
-        return [Problem(f"{self.cluster}: the examination of {self.subject} did not finish in time", step)]
+    def problems(self) -> list[Finding]:
+        text = f"{self.cluster}: the examination of {self.subject} did not finish in time"
+        cure = Cure(TEST_CONNECTIONS, remark=". A host or this machine may only be busy")
+        return [Finding.fault("not-examined", self.subject, text, cure)]
 
     def to_dict(self) -> dict[str, Any]:
         return {"cluster": self.cluster, "feature": self.feature, "good": False}

@@ -4,6 +4,7 @@ import re
 import shlex
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Sequence
+from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from typing import ClassVar
 
@@ -42,17 +43,26 @@ def unstoppable(script: str) -> str:
 _LOCK_HOLDERS = HostScript.load(__package__, "lock_holders.sh")
 
 
-def lock_holder(ssh: Ssh, paths: Sequence[str]) -> str | None:
-    """Return the first process that holds one of `paths`, as "pid 123 (apt-get upgrade) holds /path". None if free."""
+@dataclass(frozen=True)
+class LockHolder:
+    pid: int
+    command: str
+    path: str
+
+    def __str__(self) -> str:
+        return f"pid {self.pid} ({self.command}) holds {self.path}"
+
+
+def lock_holder(ssh: Ssh, paths: Sequence[str]) -> LockHolder | None:
+    """Return the first process that holds one of `paths`; None if all are free."""
     return parse_holder(_LOCK_HOLDERS.run(ssh, *paths))
 
 
-def parse_holder(text: str) -> str | None:
+def parse_holder(text: str) -> LockHolder | None:
     """Parse the output of the script."""
     for line in text.splitlines():
         pid, path, *command = line.split(maxsplit=2)
-        name = command[0].strip() if command else "name unknown"
-        return f"pid {pid} ({name}) holds {path}"
+        return LockHolder(int(pid), command[0].strip() if command else "name unknown", path)
     return None
 
 
@@ -218,10 +228,13 @@ class Packages(ABC):
 
         :raises HostError: TIMEOUT, naming the holder.
         """
+        pid = 0
 
         def locks() -> bool | Pending:
-            holder = lock_holder(self.ssh, self.locks)
-            return Pending(holder) if holder else True
+            nonlocal pid
+            if holder := lock_holder(self.ssh, self.locks):
+                pid = holder.pid
+            return Pending(str(holder)) if holder else True
 
         host = self.ssh.access.host
         wait_until(
@@ -236,7 +249,7 @@ class Packages(ABC):
             "the package manager is free",
             locks,
             deadline=deadline,
-            fail=lambda late, seen: self._busy(late, self.locks, seen, lock_held(host, seen)),
+            fail=lambda late, seen: self._busy(late, self.locks, seen, str(lock_held(host, pid)) if pid else ""),
             interval=2,
             host=host,
         )

@@ -40,7 +40,7 @@ class Run:
 
     def typed(self, stack: str = "") -> str:
         option = f" --stack {stack}" if stack and self.has_stack else ""
-        space = "" if self.arguments[:1] in ("", ")", ";") else " "
+        space = "" if self.arguments[:1] in ("", ")", ";", "\n") else " "
         return f"{self.command}{option}{space}{self.arguments}"
 
     def __str__(self) -> str:
@@ -59,7 +59,7 @@ class Edit:
     """A change of a setting, which the next update applies.
 
     :ivar path: empty if a person must choose the setting.
-    :ivar value: in YAML; None deletes the setting.
+    :ivar value: in YAML; None removes the setting.
     :ivar words: replace the usual wording.
     """
 
@@ -72,7 +72,7 @@ class Edit:
         if self.words:
             return self.words
         if self.value is None:
-            return f"delete `{self.path}` from {self.file}"
+            return f"remove `{self.path}` from {self.file}"
         return f"set `{self.path}: {self.value}` in {self.file}"
 
 
@@ -185,6 +185,10 @@ class Finding:
         """Line that may leave the cluster, as to a webhook. The output that `text` quotes can contain a secret."""
         return self.summary or f"{self.subject}: {self.code}"
 
+    @property
+    def what(self) -> str:
+        return self.text
+
     def next_step(self, stack: str = "") -> str:
         """Return the cure as text; empty without one."""
         return self.cure.text(stack) if self.cure else ""
@@ -201,7 +205,8 @@ _OF_A_STACK = re.compile(
     r"\b(?:pulumi (?:cancel|config set|destroy|preview|refresh|state (?:remove|rename|untaint)|up)|"
     r"metalswarm (?:bmc password|image push|image remove|"
     r"backup|console|consul|context|discover|doctor|heal|known_hosts|measure|plan|power|recover|report|restore|scale|"
-    r"exec|logs|ps|run|ssh|status|volume (?:accept|backup|ls|password|prune|purge|restore|snapshots)))(?= [^ );]|[);`])"
+    r"exec|logs|ps|run|ssh|status|volume (?:accept|backup|ls|password|prune|purge|restore|snapshots)))"
+    r"(?= [^);]|[);`\n])"
 )
 
 

@@ -159,13 +159,15 @@ def test_a_changed_password_is_used_before_the_settings_name_it_and_none_is_gues
     responder.set_password("set-back")
     found = rack.examine()["n1"]
     assert codes(found)[0] == "login-authentication"
-    assert "use 'old' of the configuration again: `metalswarm bmc password n1 --forget`" in found.findings[0].next_step
+    assert (
+        "use 'old' of the configuration again: `metalswarm bmc password n1 --forget`" in found.findings[0].next_step()
+    )
     wait_for("the login that was refused is given up", lambda: responder.open_slots == 0)
     responder.log.clear()
     rack.changed("n1", Phase.CHANGING, before="old", after="new")
     found = rack.examine()["n1"]
     assert codes(found)[0] == "bmc-authentication"
-    assert "bmc password n1 --to new" in found.findings[0].next_step
+    assert "bmc password n1 --to new" in found.findings[0].next_step()
     assert responder.log == [], "a login was tried, and either password may be the wrong one"
 
 
@@ -200,7 +202,7 @@ def test_auto_is_looked_at_by_the_protocol_that_a_run_would_use(rack: Rack, tmp_
     ipmi.close()
     found = rack.examine()["n1"]
     assert codes(found)[0] == "bmc-unreachable"
-    assert "neither Redfish nor IPMI" in found.findings[0].what
+    assert "neither Redfish nor IPMI" in found.findings[0].text
 
 
 def test_a_profile_without_a_secret_is_a_finding_of_its_hosts_alone(rack: Rack) -> None:
@@ -208,7 +210,7 @@ def test_a_profile_without_a_secret_is_a_finding_of_its_hosts_alone(rack: Rack) 
     rack.add("n2")
     found = rack.examine()
     assert codes(found["n1"])[0] == "login-settings"
-    assert "metalswarm:bmc-forgotten" in found["n1"].findings[0].what
+    assert "metalswarm:bmc-forgotten" in found["n1"].findings[0].text
     assert found["n2"].good
 
 
@@ -225,7 +227,7 @@ def test_what_keeps_a_bmc_from_being_used_is_named(rack: Rack, behaviour: dict[s
     rack.add("n1", **behaviour)
     found = rack.examine()["n1"]
     assert code in codes(found)
-    assert all(finding.next_step for finding in found.findings)
+    assert all(finding.cure for finding in found.findings)
 
 
 def test_a_bmc_that_answers_busy_is_not_told_to_be_away(rack: Rack) -> None:
@@ -233,7 +235,7 @@ def test_a_bmc_that_answers_busy_is_not_told_to_be_away(rack: Rack) -> None:
     found = rack.examine()["n1"]
     assert codes(found)[0] == "login-busy"
     assert (found.checks["bmc"].state, found.checks["session"].state) == ("ipmi", "busy")
-    assert "reachable by UDP" not in found.findings[0].next_step
+    assert "reachable by UDP" not in found.findings[0].next_step()
 
 
 def test_one_file_of_the_ledger_that_cannot_be_read_hides_no_other_host(rack: Rack) -> None:
@@ -244,9 +246,9 @@ def test_one_file_of_the_ledger_that_cannot_be_read_hides_no_other_host(rack: Ra
     (rack.folder / "ledger" / "n1.json").mkdir(parents=True)
     found = rack.examine()
     assert codes(found["n1"])[0] == "bmc-failed"
-    assert "n1.json" in found["n1"].findings[0].what
+    assert "n1.json" in found["n1"].findings[0].text
     opened = f"`sudo chown -R {os.geteuid()} {journals} && chmod -R u+rwX {journals}` gives it to you"
-    assert found["n1"].findings[0].next_step.startswith(opened)
+    assert found["n1"].findings[0].next_step().startswith(opened)
     assert found["n2"].good
 
 
@@ -263,7 +265,7 @@ def test_a_cipher_suite_that_gets_no_answer_is_told_apart_from_a_slow_bmc(rack: 
     found = rack.examine(seconds=60)["n1"]
     (finding,) = found.findings
     assert finding.code == "suite-silent"
-    assert "waits 4.5 s" in finding.what or "waits 4.6 s" in finding.what
+    assert "waits 4.5 s" in finding.text or "waits 4.6 s" in finding.text
     assert (found.checks["session"].good, found.checks["suites"].state) == (True, "3")
 
 

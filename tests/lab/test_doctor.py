@@ -27,6 +27,11 @@ COVERS = ("metalswarm/commands/doctor", "metalswarm/cli/doctor.py")
 OTHER_KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIBYWDaj73lhUnC/S10CIBX0xbcPUJ04nxiSPfw2JH+xg"
 
 
+def counted(found: Examination) -> dict[str, str]:
+    """Return the texts of the findings that are not ignored, by code."""
+    return {finding.code: finding.text for finding in found.findings if finding.code not in found.ignored}
+
+
 @pytest.fixture(scope="module")
 def lab() -> Iterator[Lab]:
     with small_lab(hosts=1) as lab:
@@ -76,12 +81,12 @@ def test_a_running_host(lab: Lab, doctor: Doctor, monkeypatch: pytest.MonkeyPatc
     assert lab.host("n1").status().boot == "default"
 
     other = doctor(host_key=OTHER_KEY)
-    assert [finding.code for finding in other.findings if not finding.ignored] == ["ssh-host-key"]
+    assert [*counted(other)] == ["ssh-host-key"]
     assert other.checks["clock"].state == "-", "nothing is asked of a host that is not known to be the one"
 
     monkeypatch.setattr(examine_module, "measure_skew", partial(measure_skew, clock=lambda: time.time() - 60))
     late = doctor()
-    assert [finding.code for finding in late.findings if not finding.ignored] == ["clock-skew"]
+    assert [*counted(late)] == ["clock-skew"]
     assert late.checks["clock"].state.startswith(("+59", "+60"))
 
 
@@ -90,7 +95,7 @@ def test_a_full_disk_is_named(lab: Lab, doctor: Doctor) -> None:
     found = doctor()
     lab.host("n1").clear_faults("disk-full")
     assert [finding.code for finding in found.findings] == ["disk-low"]
-    assert found.findings[0].what == "free space on /var/lib/consul: 0 bytes; required: at least 1 GiB"
+    assert found.findings[0].text == "free space on /var/lib/consul: 0 bytes; required: at least 1 GiB"
     assert doctor().good
 
 
@@ -99,7 +104,7 @@ def test_a_held_package_manager_and_a_read_only_disk_are_named(lab: Lab, doctor:
     host.fault("dpkg-locked", seconds=600)
     host.fault("disk-read-only")
     wait_for("the lock is held", lambda: ssh(lab, "n1", "pgrep -f '[F]_SETLKW' || true") != "")
-    found = {finding.code: finding.what for finding in doctor().findings if not finding.ignored}
+    found = counted(doctor())
     host.clear_faults("disk-read-only")
     host.clear_faults("dpkg-locked")
     assert set(found) == {"packages-locked", "disk-read-only"}
@@ -113,7 +118,7 @@ def test_a_host_that_is_off_and_one_whose_bmc_is_unplugged(lab: Lab, doctor: Doc
     host.unplug()
     dead = doctor()
     host.plug()
-    assert [finding.code for finding in dead.findings if not finding.ignored] == ["bmc-unreachable"]
+    assert [*counted(dead)] == ["bmc-unreachable"]
     assert dead.checks["ssh"].state == "ok", "the host is looked at all the same"
     host.power(PowerAct.OFF)
     wait_for("the host is off", lambda: not host.power_is_on())

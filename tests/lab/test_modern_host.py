@@ -128,11 +128,11 @@ def test_the_advice_of_doctor_raises_the_limit_of_open_files(rack):
         return int(rack.docker(host, "run", "--rm", "--network=none", "busybox:1.37", "sh", "-c", "ulimit -n"))
 
     def warning(host):
-        return find_low_limit(observe_system(rack.ssh(host))[0])
+        return find_low_limit(host, observe_system(rack.ssh(host))[0])
 
     assert warning("n1") is None
     assert limit("n1") > limit("n2") == 1024
-    edit = yaml.safe_load(warning("n2").next_step.split("`")[1].removeprefix("docker.daemon."))
+    edit = yaml.safe_load(warning("n2").next_step().split("`")[1].removeprefix("docker.daemon."))
     harmless = {"features": {"containerd-snapshotter": True}, "firewall-backend": "iptables"}
     rack.engine("n2", daemon=daemon(rack) | edit | harmless)
     assert limit("n2") >= min(limit("n1"), 1048576)

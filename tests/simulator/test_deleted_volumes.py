@@ -23,7 +23,7 @@ def user(start):
 
 
 def problems(user):
-    return [problem.what for volume in user.simulation.status().volumes for problem in volume.problems()]
+    return [problem.text for volume in user.simulation.status().volumes for problem in volume.problems()]
 
 
 def test_status_names_the_newest_backup_and_its_restore(user):

@@ -3,6 +3,7 @@
 import pytest
 
 from metalswarm.commands.status import report
+from metalswarm.model.finding import UPDATE, Cure
 from metalswarm.volumes.backups.backup_paths import REPOSITORY
 from tests.simulator.histories import play
 from tests.simulator.steps import Operator, started
@@ -40,7 +41,7 @@ def test_the_advice_cures(steps, advice):
 
 
 def test_advice_that_changes_nothing_breaks_an_invariant(monkeypatch):
-    monkeypatch.setattr(report, "choose_next_step", lambda status: "run `pulumi up`")
+    monkeypatch.setattr(report, "choose_next_step", lambda status: Cure("run ", UPDATE))
     result = play(["start small 0", "up", "by-hand a", "recover"])
     assert result.violation.kind == "following the advice does not end in a green status"
 

@@ -49,7 +49,7 @@ def test_status_shows_a_stated_condition_with_its_cure(user, fault):
     user.play(fault)
     status, cure = user.simulation.status(), f"run `metalswarm exec --host n4 {SERVICE} db reinit`"
     assert not status.good
-    assert "on n4: its WAL is gone" in status.problems[0].what
+    assert "on n4: its WAL is gone" in status.problems[0].text
     assert status.next_step == cure
     (service,) = status.to_dict()["stacks"][0]["services"]
     assert service["conditions"] == [
@@ -158,12 +158,12 @@ def test_status_tells_a_stuck_replica_from_a_slow_one(user, output):
     user.play("stall n4")
     user.world.clock.spend(400)
     (problem,) = user.simulation.status().problems
-    assert "its task on n4 has been starting for 4" in problem.what
+    assert "its task on n4 has been starting for 4" in problem.text
 
     user.world.hosts["n4"].faults.clear()
     user.world.hosts["n4"].containers[tasks(user)["n4"]].healthy_at = user.world.clock.alarm(3600)
     (problem,) = user.simulation.status().problems
-    assert "does not advance" not in problem.what
+    assert "does not advance" not in problem.text
 
 
 def test_status_is_red_for_a_stuck_task_of_a_service_without_a_minimum(user):
@@ -171,14 +171,14 @@ def test_status_is_red_for_a_stuck_task_of_a_service_without_a_minimum(user):
     user.play("stall n4")
     user.world.clock.spend(400)
     status = user.simulation.status()
-    assert "does not advance" in status.problems[0].what
+    assert "does not advance" in status.problems[0].text
     assert status.next_step.startswith(f"read `metalswarm logs {SERVICE}`")
 
 
 def test_no_advice_repairs_the_only_copy(user):
     user.play("die n3; die n4; stall n2")
     (problem,) = user.simulation.status().problems
-    for advice in (user.fails("hold n3; hold n4; reinstall n2; up"), problem.next_step):
+    for advice in (user.fails("hold n3; hold n4; reinstall n2; up"), problem.next_step()):
         assert "repair the replica" not in advice
         assert "on_stuck" not in advice
     assert "undo the edit that reinstalls n2" in user.outcome.errors[0].next_step

@@ -19,7 +19,7 @@ HOST_PROGRAMS = re.compile(
 PLACEHOLDER = re.compile(r"<[a-z-]+>|(?<![\w{/.-])[A-Z]{4,}(?![\w}/.-])")
 ERASES = re.compile(r"(increase|higher|raise|set) [^.;]*\bgeneration\b|\b(blank|lost): true")
 
-POSITIONS = {"Check": 3, "Finding": 3, "Problem": 1, "ReadyStatus": 3}
+POSITIONS = {"Check": 3, "Problem": 1, "ReadyStatus": 3}
 """Position of the advice among the arguments of a class."""
 
 
@@ -27,9 +27,9 @@ def text_of(node: ast.expr) -> str:
     """Return the text of a string expression, with `{...}` for each value."""
     if isinstance(node, ast.Constant):
         return node.value if isinstance(node.value, str) else ""
-    if isinstance(node, ast.JoinedStr):
+    if isinstance(node, ast.JoinedStr | ast.TemplateStr):
         return "".join(text_of(part) for part in node.values)
-    if isinstance(node, ast.FormattedValue):
+    if isinstance(node, ast.FormattedValue | ast.Interpolation):
         return "`{command}`" if "on_host(" in ast.unparse(node.value) else "{" + ast.unparse(node.value) + "}"
     if isinstance(node, ast.BinOp):
         return text_of(node.left) + text_of(node.right)
@@ -45,8 +45,14 @@ def text_of(node: ast.expr) -> str:
 def advices(path: Path) -> Iterator[tuple[int, str]]:
     """Yield line and text of each advice: arguments, constants with the name `next_step`, and `next: ` in a text."""
     for node in ast.walk(parsed(path.read_text(encoding="utf-8"))):
-        if isinstance(node, ast.keyword) and node.arg in ("next_step", "cure") and (text := text_of(node.value)):
+        if (
+            isinstance(node, ast.keyword)
+            and node.arg in ("next_step", "cure", "remark")
+            and (text := text_of(node.value))
+        ):
             yield node.value.lineno, text
+        elif isinstance(node, ast.Call) and ast.unparse(node.func) in ("Cure", "Cure.from_text", "Look"):
+            yield node.lineno, "".join(map(text_of, node.args))
         elif isinstance(node, ast.Call) and len(node.args) > (place := POSITIONS.get(ast.unparse(node.func), 9)):
             yield node.lineno, text_of(node.args[place])
         elif isinstance(node, ast.Assign | ast.AnnAssign) and node.value is not None:
@@ -94,7 +100,7 @@ def test_an_incomplete_advice_is_found(text: str, fault: str) -> None:
 
 
 def test_an_advice_among_the_arguments_of_a_class_is_found(tmp_path: Path) -> None:
-    (tmp_path / "report.py").write_text('Finding("disk", "disk-low", "no space", "check `df`")\nFinding("disk")\n')
+    (tmp_path / "report.py").write_text('Check("low", False, "no space", "check `df`")\nCheck("low")\n')
     assert list(advices(tmp_path / "report.py")) == [(1, "check `df`")]
 
 

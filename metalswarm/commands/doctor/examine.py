@@ -1,7 +1,8 @@
 """Examination of all hosts in parallel, each with its own deadline, within the limits for BMC sessions."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
+from datetime import UTC, datetime
 from functools import partial
 
 from metalswarm.advice import not_root
@@ -13,26 +14,18 @@ from metalswarm.bmc.mailbox import Mailbox
 from metalswarm.bmc.pool import BmcPool
 from metalswarm.bmc.rmcp.packets import SUITES
 from metalswarm.bmc.rmcp.udp import Unreachable
-from metalswarm.commands.doctor.certificates import observe_expiries
+from metalswarm.commands.doctor.codes import fault_of, from_error
 from metalswarm.commands.doctor.exposure import find_exposed
 from metalswarm.commands.doctor.findings import judge
 from metalswarm.commands.doctor.hardware import version_findings
 from metalswarm.commands.doctor.keys import check_keys
 from metalswarm.commands.doctor.overlay import check_overlay
-from metalswarm.commands.doctor.report import (
-    BmcStatus,
-    Finding,
-    HardwareStatus,
-    HostState,
-    Login,
-    Machine,
-    Report,
-    SshStatus,
-    Trouble,
-)
+from metalswarm.commands.doctor.report import BmcStatus, HardwareStatus, HostState, Login, Machine, Report, SshStatus
 from metalswarm.commands.doctor.system import describe_system, find_low_limit, observe_system
+from metalswarm.consul.renew import certificate_end as consul_end
 from metalswarm.consul.spec import HTTPS_PORT
 from metalswarm.context import Context
+from metalswarm.docker.config import certificate_end as engine_end
 from metalswarm.docker.packet_filter import find_lost_rules, find_no_forwarding
 from metalswarm.docker.spec import TLS_PORT
 from metalswarm.errors import BmcError, BmcFault, Cancelled, HostError, MetalError, SettingsError
@@ -49,7 +42,9 @@ from metalswarm.host.plan import Shortfall
 from metalswarm.host.spec import ReadySpec
 from metalswarm.machine.media import check_medium, medium_service
 from metalswarm.machine.spec import MachineSpec
+from metalswarm.model.finding import Cure, Finding
 from metalswarm.parallel import in_parallel
+from metalswarm.pki.expiry import expiries_of
 from metalswarm.settings.access import BmcAddress, BmcProtocol, IpmiDriver
 from metalswarm.settings.models.feature_ports import VRRP, feature_ports
 from metalswarm.settings.secrets.credentials import Credentials
@@ -71,6 +66,7 @@ _WAITS = 4
 # Some BMCs lock an account after two wrong passwords, so stop at these faults.
 _LOCKING = (BmcFault.AUTH, BmcFault.PRIVILEGE)
 _EVENTS = 5
+_NOT_ROOT = "commands do not run as root"
 
 
 def observe_bmc(
@@ -112,14 +108,14 @@ def observe_bmc(
                 elif not seen.trouble:
                     seen = _log_in_as_update(seen, configured, pool, deadline, check_mailbox)
                 # After a refused login, another one could lock the account.
-                refused = any(login.trouble and login.trouble.fault in _LOCKING for login in seen.logins)
+                refused = any(fault_of(login.trouble) in _LOCKING for login in seen.logins)
                 if seen.power and not refused:
                     seen = replace(seen, hardware=_observe_hardware(configured, pool, run.deadline(timeout * _WAITS)))
                 return replace(seen, auto=auto, stands_in=stands_in)
     except Cancelled:
         raise
     except MetalError as error:  # a problem of one host must not stop the others
-        return BmcStatus(str(address.protocol), trouble=Trouble.of(error))
+        return BmcStatus(str(address.protocol), trouble=error)
 
 
 def _observe_hardware(address: BmcAddress, pool: BmcPool, deadline: Deadline) -> HardwareStatus:
@@ -136,12 +132,12 @@ def _observe_hardware(address: BmcAddress, pool: BmcPool, deadline: Deadline) ->
             except BmcError as error:
                 if error.fault not in (BmcFault.COMMAND, BmcFault.PRIVILEGE):
                     raise
-                seen = replace(seen, trouble=Trouble.of(error))
+                seen = replace(seen, trouble=error)
             if seen.health in (None, Health.OK):
                 return seen
             return replace(seen, events=bmc.events(_EVENTS))
     except BmcError as error:
-        return replace(seen, trouble=seen.trouble or Trouble.of(error))
+        return replace(seen, trouble=seen.trouble or error)
 
 
 def _probe_ipmi(held: BmcInspection, deadline: Deadline) -> BmcStatus:
@@ -152,7 +148,7 @@ def _probe_ipmi(held: BmcInspection, deadline: Deadline) -> BmcStatus:
                 seen = replace(seen, offered=probe.cipher_suites(), accepts_cipher_0=probe.opens(SUITE_0))
     except Unreachable as error:
         closed = failure(held.address, BmcFault.UNREACHABLE, "does not answer", seen=str(error))
-        return BmcStatus(trouble=Trouble.of(closed))
+        return BmcStatus(trouble=closed)
     return seen
 
 
@@ -168,7 +164,7 @@ def _inspect(
             first = _login(opened)
             seen = _ask(replace(seen, logins=(first,)), opened.bmc, check_mailbox)
     except (BmcError, SettingsError) as error:
-        return replace(seen, logins=(Login(SUITES[0].number, trouble=Trouble.of(error)),))
+        return replace(seen, logins=(Login(SUITES[0].number, trouble=error),))
     return replace(seen, logins=(first, *_other_suites(held, deadline, timeout, first)))
 
 
@@ -205,7 +201,7 @@ def _other_suites(held: BmcInspection, deadline: Deadline, timeout: float, first
             with held.login(deadline, suites=(suite,), timeout=limit) as opened:
                 logins.append(_login(opened))
         except BmcError as error:
-            logins.append(Login(suite.number, trouble=Trouble.of(error)))
+            logins.append(Login(suite.number, trouble=error))
             if error.fault in _LOCKING:
                 break
     return tuple(logins)
@@ -224,17 +220,17 @@ def _log_in_as_update(
         with pool.open(address, deadline=deadline) as bmc:
             seen = _ask(replace(seen, logins=(Login(None, run.clock() - began),)), bmc, check_mailbox)
     except (BmcError, SettingsError) as error:
-        seen = replace(seen, logins=(Login(None, trouble=Trouble.of(error)),))
+        seen = replace(seen, logins=(Login(None, trouble=error),))
     if reason := pool.missing_license(address):
         return replace(seen, protocol=str(BmcProtocol.IPMI), unlicensed=reason)
     return seen
 
 
-def _try[T](ask: Callable[[], T]) -> tuple[T | None, Trouble | None]:
+def _try[T](ask: Callable[[], T]) -> tuple[T | None, BmcError | None]:
     try:
         return ask(), None
     except BmcError as error:
-        return None, Trouble.of(error)
+        return None, error
 
 
 def observe_host(ctx: Context, facts: HostFacts, *, timeout: float = LOOK_SECONDS) -> SshStatus:
@@ -243,64 +239,69 @@ def observe_host(ctx: Context, facts: HostFacts, *, timeout: float = LOOK_SECOND
     :param timeout: seconds until a host counts as unreachable.
     :raises Cancelled: the run was cancelled.
     """
-    run = ctx.run
+    run, host, subject = ctx.run, facts.name, f"host {facts.name}"
     began = run.clock()
     try:
         ssh = ctx.ssh.connect(ctx.access(facts.name), deadline=run.deadline(timeout), auth_grace=0)
         seconds = run.clock() - began
         user = ssh.run(["id", "-u"], check=False)
         if user.stdout.strip() != "0":
-            step = not_root(facts.name, ssh.access.user, sudo=ssh.access.sudo, said=user.stderr)
-            return SshStatus(seconds, root=False, root_advice=step)
+            cure = Cure.from_text(not_root(host, ssh.access.user, sudo=ssh.access.sudo, said=user.stderr))
+            return SshStatus(seconds, findings=(Finding.fault("ssh-not-root", subject, _NOT_ROOT, cure),))
         seen = observe_facts(ssh, ctx.fleet.docker.data_root)
         skew = measure_skew(ssh)
-        holder = lock_holder(ssh, packages_of(ssh, seen).locks) or ""
-        wanted = ctx.fleet.hosts.get(facts.name)
-        forwarding = _forwarding(ssh, wanted)
-        key_file = None if seen.read_only else _key_file(ctx, ssh, wanted)
-        lost_rules = find_lost_rules(ssh, kept=bool(wanted and wanted.engine is EngineRule.KEEP))
-        address = find_wrong_address(ctx, ssh)
-        unreached = find_unreached(ctx, ssh)
-        blocked = None if address or unreached else next(iter(check_ports(ctx, ssh)), None) or check_vrrp(ctx, ssh)
-        found = {"ip-forwarding": find_no_forwarding(ssh), "cluster-address": address}
-        found["overlay"] = None if blocked or unreached else check_overlay(ctx, ssh)
-        found["private-network"] = unreached
-        expiries = observe_expiries(ssh, wanted)
-        warnings = {"ports-public": find_exposed(ctx.fleet, ssh), **check_keys(ctx, ssh)}
+        holder = lock_holder(ssh, packages_of(ssh, seen).locks)
+        wanted = ctx.fleet.hosts.get(host)
+        findings = [_forwarding(ssh, wanted), None if seen.read_only else _key_file(ctx, ssh, wanted)]
+        findings += (_unmet(code, host, gap) for code, gap in _check_network(ctx, ssh, wanted).items() if gap)
+        findings += (*_check_certificates(ssh, wanted), find_exposed(ctx.fleet, ssh), *check_keys(ctx, ssh))
         system, selinux = observe_system(ssh)
-        warnings["open-files"] = find_low_limit(system)
     except (HostError, SettingsError) as error:
-        return SshStatus(trouble=Trouble.of(error))
-    spec, mismatch = _spec(ctx, facts), None
-    low = tuple(filter(None, map(_trouble, plan.disk_shortfalls(spec, seen))))
+        return SshStatus(trouble=error)
+    spec = _spec(ctx, facts)
+    findings.append(find_low_limit(host, system))
+    findings += (_unmet("disk-low", host, low) for low in plan.disk_shortfalls(spec, seen))
     try:
         plan.check_identity(spec, seen)
     except HostError as error:
-        mismatch = Trouble.of(error)
+        findings.append(from_error("other-machine", subject, error))
     return SshStatus(
         seconds,
         seen.release,
         skew=skew,
         lock=holder,
         read_only=seen.read_only,
-        low_disks=low,
-        mismatch=mismatch,
-        forwarding=forwarding,
-        key_file=key_file,
-        lost_rules=_trouble(lost_rules),
-        blocked=_trouble(blocked),
-        data_path={code: Trouble(each.seen, each.next_step) for code, each in found.items() if each},
-        expiries=expiries,
         system=describe_system(system, selinux),
-        warnings={code: each for code, each in warnings.items() if each},
+        findings=tuple(filter(None, findings)),
     )
 
 
-def _trouble(found: plan.Shortfall | None) -> Trouble | None:
-    return Trouble(found.seen, found.next_step) if found else None
+def _unmet(code: str, host: str, shortfall: Shortfall) -> Finding:
+    return Finding.fault(code, f"host {host}", shortfall.seen, Cure.from_text(shortfall.next_step))
 
 
-def _forwarding(ssh: Ssh, host: HostSpec | None) -> Trouble | None:
+def _check_network(ctx: Context, ssh: Ssh, host: HostSpec | None) -> dict[str, Shortfall | None]:
+    """Return the results by code. A check is left out if another fault would make it fail."""
+    lost_rules = find_lost_rules(ssh, kept=bool(host and host.engine is EngineRule.KEEP))
+    address, unreached = find_wrong_address(ctx, ssh), find_unreached(ctx, ssh)
+    blocked = None if address or unreached else next(iter(check_ports(ctx, ssh)), None) or check_vrrp(ctx, ssh)
+    return {
+        "docker-rules": lost_rules,
+        "ports-blocked": blocked,
+        "ip-forwarding": find_no_forwarding(ssh),
+        "cluster-address": address,
+        "overlay": None if blocked or unreached else check_overlay(ctx, ssh),
+        "private-network": unreached,
+    }
+
+
+def _check_certificates(ssh: Ssh, host: HostSpec | None) -> Iterator[Finding | None]:
+    if host and host.purpose.has_docker:
+        for expiry in expiries_of(host, datetime.now(UTC), engine=engine_end(ssh), consul=consul_end(ssh)):
+            yield expiry.finding
+
+
+def _forwarding(ssh: Ssh, host: HostSpec | None) -> Finding | None:
     """Return the refusal of sshd to forward a connection to a port that an update uses on the host."""
     ports = [TLS_PORT] if host and host.purpose.has_docker and host.engine is EngineRule.MANAGED else []
     ports += [HTTPS_PORT] if host and host.cluster else []
@@ -309,11 +310,11 @@ def _forwarding(ssh: Ssh, host: HostSpec | None) -> Trouble | None:
         for port in ports:
             ssh.check_forwarding(port)
     except ForwardingForbidden as error:
-        return Trouble.of(error)
+        return from_error("no-forwarding", f"host {ssh.access.host}", error)
     return None
 
 
-def _key_file(ctx: Context, ssh: Ssh, host: HostSpec | None) -> Trouble | None:
+def _key_file(ctx: Context, ssh: Ssh, host: HostSpec | None) -> Finding | None:
     """Return why a host of a cluster cannot authorize a temporary key of another one."""
     if host is None or host.cluster is None:
         return None
@@ -321,7 +322,8 @@ def _key_file(ctx: Context, ssh: Ssh, host: HostSpec | None) -> Trouble | None:
     try:
         find_key_file(ssh, next((one.access.address for one in peers), ""))
     except NoKeyFile as error:
-        return Trouble(f"other hosts cannot copy its volumes and images: {error.brief}", error.next_step)
+        text = f"other hosts cannot copy its volumes and images: {error.brief}"
+        return Finding.fault("no-key-file", f"host {host.name}", text, Cure.from_text(error.next_step))
     return None
 
 
@@ -408,7 +410,7 @@ def _observe_bmc(ctx: Context, facts: HostFacts, budget: SessionLimits) -> BmcSt
         try:
             check_medium(ctx, spec)
         except (BmcError, HostError, SettingsError) as error:
-            return replace(seen, media_trouble=Trouble.of(error))
+            return replace(seen, media_trouble=error)
         return replace(seen, boots_media=True)
     return seen
 

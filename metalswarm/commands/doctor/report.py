@@ -7,29 +7,11 @@ from typing import Any
 from metalswarm.bmc.interface import BmcIdentity, BootDevice, Event, Health, Part, Power, Versions
 from metalswarm.bmc.ipmi.channel import AuthCapabilities
 from metalswarm.cluster.verdict import Check
-from metalswarm.errors import BmcError, HostError, MetalError, SettingsError
+from metalswarm.commands.doctor.codes import CODES
+from metalswarm.errors import MetalError
 from metalswarm.host.facts import Skew
-from metalswarm.pki.expiry import Expiry
-
-
-@dataclass(frozen=True)
-class Trouble:
-    """Error as plain values.
-
-    :ivar fault: name of the fault; "busy" if a BMC reported so.
-    """
-
-    what: str
-    next_step: str = ""
-    fault: str = ""
-
-    @classmethod
-    def of(cls, error: MetalError) -> Trouble:
-        if isinstance(error, SettingsError):
-            return cls("; ".join(error.problems), error.next_step, "settings")
-        fault = error.word if isinstance(error, BmcError) else str(error.fault) if isinstance(error, HostError) else ""
-        seen = f": {error.seen}" if error.seen and error.seen not in error.what else ""
-        return cls(" ".join(f"{error.what}{seen}".split()), " ".join((error.next_step).split()), fault)
+from metalswarm.host.packages import LockHolder
+from metalswarm.model.finding import Finding, Severity
 
 
 @dataclass(frozen=True)
@@ -45,7 +27,7 @@ class Login:
     suite: int | None
     seconds: float = 0.0
     privilege: str = ""
-    trouble: Trouble | None = None
+    trouble: MetalError | None = None
     unanswered: Mapping[int, float] = field(default_factory=dict)
 
 
@@ -62,7 +44,7 @@ class HardwareStatus:
     health: Health | None = None
     parts: tuple[Part, ...] = ()
     events: tuple[Event, ...] = ()
-    trouble: Trouble | None = None
+    trouble: MetalError | None = None
 
 
 @dataclass(frozen=True)
@@ -90,19 +72,19 @@ class BmcStatus:
     accepts_cipher_0: bool | None = None
     logins: tuple[Login, ...] = ()
     identity: BmcIdentity | None = None
-    identity_trouble: Trouble | None = None
+    identity_trouble: MetalError | None = None
     power: Power | None = None
-    power_trouble: Trouble | None = None
+    power_trouble: MetalError | None = None
     boot: BootDevice | None = None
-    boot_trouble: Trouble | None = None
+    boot_trouble: MetalError | None = None
     mailbox: bool | None = None
-    trouble: Trouble | None = None
+    trouble: MetalError | None = None
     auto: bool = False
     stands_in: bool = False
     hardware: HardwareStatus | None = None
     unlicensed: str = ""
     boots_media: bool = False
-    media_trouble: Trouble | None = None
+    media_trouble: MetalError | None = None
 
     @property
     def opened(self) -> tuple[Login, ...]:
@@ -115,39 +97,21 @@ class SshStatus:
 
     :ivar seconds: duration of the login.
     :ivar release: `id-version` of its system.
-    :ivar mismatch: difference from the machine in the inventory.
-    :ivar read_only: folders that should be writable but are not; None if not checked.
-    :ivar low_disks: file systems with too little free space or too few inodes.
-    :ivar lock: holder of the package manager's lock; empty if free; None if not checked.
-    :ivar forwarding: refusal of sshd to forward a connection that an update needs.
-    :ivar lost_rules: rules of Docker that the packet filter has lost.
-    :ivar blocked: ports that a firewall closes to the host's cluster.
-    :ivar key_file: why the host cannot authorize the key with which another host copies from it.
-    :ivar root_advice: what lets commands run as root.
-    :ivar data_path: faults that keep packets from containers, by the code of their finding.
-    :ivar expiries: of the certificates of its engine and its Consul agent.
+    :ivar read_only: folders that should be writable but are not; None if the examination has ended before.
+    :ivar lock: holder of the package manager's lock.
+    :ivar trouble: error that prevented the examination.
     :ivar system: its programs, image store and SELinux mode.
-    :ivar warnings: risks that break nothing, by the code of their finding.
+    :ivar findings: of the checks that have no value in the table.
     """
 
     seconds: float = 0.0
     release: str = ""
-    root: bool = True
     skew: Skew | None = None
-    lock: str | None = None
+    lock: LockHolder | None = None
     read_only: tuple[str, ...] | None = None
-    low_disks: tuple[Trouble, ...] = ()
-    mismatch: Trouble | None = None
-    trouble: Trouble | None = None
-    forwarding: Trouble | None = None
-    lost_rules: Trouble | None = None
-    blocked: Trouble | None = None
-    key_file: Trouble | None = None
-    root_advice: str = ""
-    data_path: Mapping[str, Trouble] = field(default_factory=dict)
-    expiries: tuple[Expiry, ...] = ()
-    warnings: Mapping[str, Trouble] = field(default_factory=dict)
+    trouble: MetalError | None = None
     system: tuple[str, ...] = ()
+    findings: tuple[Finding, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -173,6 +137,10 @@ class Machine:
     untouched: str = ""
     clock_bound: float = field(default=5.0)
 
+    @property
+    def subject(self) -> str:
+        return f"host {self.host}"
+
 
 CHECKS = (
     *("bmc", "session", "suites", "privilege", "firmware", "power", "boot"),
@@ -181,40 +149,14 @@ CHECKS = (
 
 
 @dataclass(frozen=True)
-class Finding:
-    """Problem found by a check.
-
-    :ivar code: short and stable name, for `--ignore`.
-    :ivar ignored: listed in `--ignore`.
-    :ivar events: latest entries of the BMC's event log, a line each.
-    :ivar warning: nothing is broken yet, so it does not change the exit code.
-    """
-
-    check: str
-    code: str
-    what: str
-    next_step: str
-    ignored: bool = False
-    events: tuple[str, ...] = ()
-    warning: bool = False
-
-    def to_dict(self) -> dict[str, Any]:
-        return {
-            "check": self.check,
-            "code": self.code,
-            "what": self.what,
-            "next_step": self.next_step,
-            "ignored": self.ignored,
-            **({"warning": True} if self.warning else {}),
-        } | ({"events": list(self.events)} if self.events else {})
-
-
-@dataclass(frozen=True)
 class Examination:
     """Result for one host.
 
     :ivar bmc: address of its BMC; empty for none.
     :ivar checks: status of each check in :data:`CHECKS`.
+    :ivar findings: their texts do not name the host.
+    :ivar events: latest entries of the BMC's event log, a line each.
+    :ivar ignored: codes in `--ignore`.
     """
 
     host: str
@@ -222,16 +164,29 @@ class Examination:
     bmc: str
     checks: Mapping[str, Check]
     findings: tuple[Finding, ...] = ()
+    events: tuple[str, ...] = ()
+    ignored: frozenset[str] = frozenset()
 
     @property
     def good(self) -> bool:
-        return all(finding.ignored or finding.warning for finding in self.findings)
+        return all(finding.code in self.ignored or finding.severity < Severity.FAULT for finding in self.findings)
 
     def ignoring(self, codes: Collection[str]) -> Examination:
-        """Return a copy in which findings with these codes are ignored."""
-        return replace(
-            self, findings=tuple(replace(each, ignored=each.code in codes or each.ignored) for each in self.findings)
-        )
+        return replace(self, ignored=self.ignored.union(codes))
+
+    def events_of(self, finding: Finding) -> tuple[str, ...]:
+        return self.events if CODES[finding.code].column == "hardware" else ()
+
+    def _describe(self, finding: Finding) -> dict[str, Any]:
+        optional = {"warning": finding.severity < Severity.FAULT, "events": list(self.events_of(finding))}
+        return {
+            "check": CODES[finding.code].column,
+            "code": finding.code,
+            "what": finding.text,
+            "next_step": finding.next_step(),
+            "ignored": finding.code in self.ignored,
+            **{key: value for key, value in optional.items() if value},
+        }
 
     def to_dict(self) -> dict[str, Any]:
         return {
@@ -239,7 +194,7 @@ class Examination:
             "address": self.address,
             "bmc": self.bmc,
             "checks": {check: self.checks[check].to_dict() for check in CHECKS},
-            "findings": [finding.to_dict() for finding in self.findings],
+            "findings": [self._describe(finding) for finding in self.findings],
         }
 
 

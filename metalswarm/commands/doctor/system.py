@@ -3,11 +3,11 @@
 import json
 from dataclasses import dataclass
 
-from metalswarm.commands.doctor.report import Trouble
 from metalswarm.docker.open_files import LOW_LIMIT, RAISE_LIMIT
 from metalswarm.docker.store import store_in_use
 from metalswarm.host.script import HostScript
 from metalswarm.host.selinux import Mode, read_mode
+from metalswarm.model.finding import UPDATE, Cure, Finding
 from metalswarm.ssh.session import Ssh
 
 _SCRIPT = HostScript.load(__package__, "system.sh")
@@ -42,10 +42,9 @@ def describe_system(system: System, selinux: Mode) -> tuple[str, ...]:
     return (*system.program, *store, f"SELinux {selinux}")
 
 
-def find_low_limit(system: System) -> Trouble | None:
+def find_low_limit(host: str, system: System) -> Finding | None:
     if not 0 < system.open_files <= LOW_LIMIT:
         return None
-    return Trouble(
-        f"containers can open only {system.open_files} files unless they raise their limit",
-        f"{RAISE_LIMIT}, and run `pulumi up`, which restarts the engines in turn",
-    )
+    text = f"containers can open only {system.open_files} files unless they raise their limit"
+    cure = Cure(Cure.from_text(RAISE_LIMIT), t", and run {UPDATE}, which restarts the engines in turn")
+    return Finding.warning("open-files", f"host {host}", text, cure)

@@ -15,21 +15,21 @@ from metalswarm.commands.proposals.backups import (
 )
 from metalswarm.commands.proposals.draft import Draft
 from metalswarm.commands.proposals.takeover import Precondition, name_constraints, propose_fence
-from metalswarm.commands.status.findings import HostStatus
-from metalswarm.commands.status.report import NO_JUMP, FleetStatus
+from metalswarm.commands.status.findings import Code, HostStatus
+from metalswarm.commands.status.report import FleetStatus
 from metalswarm.errors import InputError, PlanRefused
 from metalswarm.settings.spec import ClusterSpec, HostSpec, Purpose
 from metalswarm.settings.validate import natural
 from metalswarm.volumes.inspecting.status import VolumeStatus
 
-_SILENT = "does not answer"
-# The states of a host that is slow, or that keeps this workstation out.
-_UNASKED = ("not asked", "not examined")
+_HOLD_REASON = "does not answer"
+# Codes of a host that is slow, or that keeps this workstation out.
+_UNASKED = (Code.NOT_ASKED, Code.NOT_EXAMINED)
 
 
 @dataclass(frozen=True)
-class Finding:
-    """Fault that an edit of the settings can heal.
+class Proposal:
+    """A fault, with the edits of the settings that heal it.
 
     :ivar what: the fault.
     :ivar edits: what the draft changes, a line each; empty if nothing can be done.
@@ -41,15 +41,15 @@ class Finding:
     manual_steps: tuple[str, ...] = ()
 
 
-def next_step_after(findings: Iterable[Finding]) -> str:
+def next_step_after(proposals: Iterable[Proposal]) -> str:
     """Return the advice that follows the written edits."""
-    steps = [step for finding in findings for step in finding.manual_steps]
+    steps = [step for proposal in proposals for step in proposal.manual_steps]
     return f"{', then '.join([*steps, 'review the diff'])}. Then run `pulumi preview` and `pulumi up`"
 
 
 def heal(
     draft: Draft, found: FleetStatus, named: Collection[str] = (), *, restores: bool = False, powered_off: bool = False
-) -> list[Finding]:
+) -> list[Proposal]:
     """Edit the draft, and return the reasons.
 
     Nothing is proposed while an update runs, or if most running hosts are unreachable: then the network is the fault.
@@ -77,48 +77,50 @@ def _obstacle(status: FleetStatus) -> str:
     if status.lost:
         return "a cluster has lost its quorum"
     running = [host for host in status.hosts.values() if _should_answer(host)]
-    silent = [host for host in running if host.ready.state in ("unreachable", *_UNASKED)]
+    silent = [host for host in running if host.ready.code in (Code.UNREACHABLE, *_UNASKED)]
     return "most running hosts do not answer" if len(silent) * 2 > len(running) else ""
 
 
 def _heal_named(
     draft: Draft, status: FleetStatus, named: set[str], *, restores: bool, powered_off: bool
-) -> list[Finding]:
+) -> list[Proposal]:
     # An update has refused to strand the volumes of these.
     gone = {name for name in named if restores and is_leaving(draft, name) and volumes_on(status, name)}
     _check_named(draft, status, sorted(named - gone), _obstacle(status))
-    findings = {}
+    proposals = {}
     for name in sorted(named, key=natural):
         if name in gone:
-            findings[name] = _restored(draft, status, name)
+            proposals[name] = _restored(draft, status, name)
         else:
-            findings[name] = _requested(draft, status, status.hosts[name], restores)
-    return [_fenced(draft, status, name, finding, powered_off) for name, finding in findings.items()]
+            proposals[name] = _requested(draft, status, status.hosts[name], restores)
+    return [_fenced(draft, status, name, proposal, powered_off) for name, proposal in proposals.items()]
 
 
-def _heal_unreachable(draft: Draft, status: FleetStatus) -> list[Finding]:
-    unreachable = [host for host in status.hosts.values() if _should_answer(host) and host.ready.state == "unreachable"]
+def _heal_unreachable(draft: Draft, status: FleetStatus) -> list[Proposal]:
+    unreachable = [
+        host for host in status.hosts.values() if _should_answer(host) and host.ready.code == Code.UNREACHABLE
+    ]
     replaced, doubtful = [], []
     for host in sorted(unreachable, key=lambda host: natural(host.host)):
         if doubt := _doubt_of_death(host):
-            doubtful.append(Finding(doubt))
+            doubtful.append(Proposal(doubt))
         else:
             replaced.append(_fenced(draft, status, host.host, _replaced(draft, status, host), powered_off=False))
     return [*replaced, *doubtful]
 
 
-def _switched_off(status: FleetStatus) -> Iterator[Finding]:
+def _switched_off(status: FleetStatus) -> Iterator[Proposal]:
     for name, host in status.hosts.items():
-        if host.power.state == "off" and host.power.good is False and host.cluster:
-            yield Finding(f"{name} is off. If `pulumi up --refresh` cannot switch it on, run `metalswarm heal {name}`")
+        if host.power.code == Code.OFF and host.power.good is False and host.cluster:
+            yield Proposal(f"{name} is off. If `pulumi up --refresh` cannot switch it on, run `metalswarm heal {name}`")
 
 
 def _doubt_of_death(host: HostStatus) -> str:
     """Return why a silent host is replaced only if the operator names it; empty if it counts as dead."""
     name = host.host
-    if host.power.state == NO_JUMP:
+    if host.power.code == Code.NO_JUMP:
         return f"{name} does not answer, and may only be off: the jump host of its BMC has failed, so it stays"
-    if host.power.state == "on" and host.swarm.good:
+    if host.power.code == Code.ON and host.swarm.good:
         return (
             f"{name} does not answer over SSH, but its swarm reports it as ready, so it stays. Check its sshd, and "
             f"whether it has banned this machine. To power it off and replace it, run `metalswarm heal {name}`"
@@ -126,23 +128,23 @@ def _doubt_of_death(host: HostStatus) -> str:
     return ""
 
 
-def _requested(draft: Draft, status: FleetStatus, host: HostStatus, restores: bool) -> Finding:
+def _requested(draft: Draft, status: FleetStatus, host: HostStatus, restores: bool) -> Proposal:
     """Replace a named host, unless it may be at work: an update cuts the power of a leaver that it cannot reach."""
-    if host.ready.state in _UNASKED and host.power.state != "off" and host.swarm.good is not False:
-        return Finding(
+    if host.ready.code in _UNASKED and host.power.code != Code.OFF and host.swarm.good is not False:
+        return Proposal(
             f"{host.host} could not be asked ({host.ready.detail}), so it stays. Run `metalswarm status {host.host}`. "
             "If the host is hung, power it off, and run this command again"
         )
     return _replaced(draft, status, host, restores)
 
 
-def _fenced(draft: Draft, status: FleetStatus, name: str, finding: Finding, powered_off: bool) -> Finding:
+def _fenced(draft: Draft, status: FleetStatus, name: str, proposal: Proposal, powered_off: bool) -> Proposal:
     """Add what must happen before other hosts take over."""
-    if not finding.edits:
-        return finding
+    if not proposal.edits:
+        return proposal
     steps = (*propose_fence(draft, status, name, powered_off=powered_off), *name_constraints(draft, status, name))
     manual = tuple(step.step for step in steps if isinstance(step, Precondition))
-    return Finding(finding.what, (*finding.edits, *map(str, steps)), manual)
+    return Proposal(proposal.what, (*proposal.edits, *map(str, steps)), manual)
 
 
 def _check_named(draft: Draft, found: FleetStatus, named: Collection[str], obstacle: str) -> None:
@@ -159,27 +161,27 @@ def _check_named(draft: Draft, found: FleetStatus, named: Collection[str], obsta
 
 def _should_answer(host: HostStatus) -> bool:
     """Return True if a host was asked by SSH and is not known to be off. An update switches on a host that is off."""
-    return host.ready.good is not None and host.power.state != "off"
+    return host.ready.good is not None and host.power.code != Code.OFF
 
 
-def _restored(draft: Draft, found: FleetStatus, name: str) -> Finding:
+def _restored(draft: Draft, found: FleetStatus, name: str) -> Proposal:
     data = volumes_on(found, name)
     if (lacking := without_backup(data, name)) == [one.name for one in data]:
-        return Finding(f"{name} is out of service, and no backup can replace {names_in_short(lacking)}")
-    return Finding(f"{name} is out of service", tuple(restore_volumes(draft, data, name, found.used_consents)))
+        return Proposal(f"{name} is out of service, and no backup can replace {names_in_short(lacking)}")
+    return Proposal(f"{name} is out of service", tuple(restore_volumes(draft, data, name, found.used_consents)))
 
 
-def _replaced(draft: Draft, found: FleetStatus, dead: HostStatus, restores: bool = False) -> Finding:
+def _replaced(draft: Draft, found: FleetStatus, dead: HostStatus, restores: bool = False) -> Proposal:
     name, spec = dead.host, draft.fleet.hosts.get(dead.host)
-    answers = dead.power.state != "off" and dead.ready.state != "unreachable"
+    answers = dead.power.code != Code.OFF and dead.ready.code != Code.UNREACHABLE
     what = f"{name} still runs" if answers else f"{name} does not answer, power: {dead.power.state}"
     if spec is None:
-        return Finding(f"{what}. It is no longer in a pool, so `pulumi up` removes it")
+        return Proposal(f"{what}. It is no longer in a pool, so `pulumi up` removes it")
     volumes = [] if answers else volumes_on(found, name)
     try:
-        return Finding(what, _Replacement(draft, found, spec, volumes, answers, restores).propose())
+        return Proposal(what, _Replacement(draft, found, spec, volumes, answers, restores).propose())
     except _HostStays as reason:
-        return Finding(f"{what}. {reason}")
+        return Proposal(f"{what}. {reason}")
 
 
 class _HostStays(Exception):
@@ -212,7 +214,7 @@ class _Replacement:
             raise _HostStays("It is protected, so it stays")
         self._refuse_data_loss()
         if self.host.purpose is Purpose.FREE:
-            draft.more["hosts", name, "hold"] = _SILENT
+            draft.more["hosts", name, "hold"] = _HOLD_REASON
             return (f"{name}: is on hold",)
         joining, edits = self._find_successor()
         edits += replace_keeper(draft, name, joining)
@@ -221,7 +223,7 @@ class _Replacement:
 
     def _refuse_data_loss(self) -> None:
         name = self.host.name
-        if self.status.hosts[name].swarm.state == "no answer":
+        if self.status.hosts[name].swarm.code == Code.NO_ANSWER:
             raise _HostStays("No Swarm manager reports which volumes it has, so it stays")
         abandoned = without_used(self.draft.fleet, self.status.used_consents).limits.abandon if self.restores else ()
         if unsaved := [volume for volume in without_backup(self.volumes, name) if f"{name}/{volume}" not in abandoned]:
@@ -271,7 +273,7 @@ class _Replacement:
             # Eviction would neither drain it nor move its volumes.
             pool = self.draft.release(self.host)
             return f"{name}: moves to the pool {pool}. Set its `hold` after the update, until it is repaired"
-        self.draft.more["hosts", name, "hold"] = _SILENT
+        self.draft.more["hosts", name, "hold"] = _HOLD_REASON
         fate = "put on hold"
         if self.host.cluster:
             self.draft.more["hosts", name, "evict"] = True
@@ -298,7 +300,7 @@ def _promotable(draft: Draft, found: FleetStatus, cluster: ClusterSpec, racks: M
     return min(sorted(fit, key=natural), key=rank, default="")
 
 
-def _enlarged(draft: Draft, found: FleetStatus) -> Iterator[Finding]:
+def _enlarged(draft: Draft, found: FleetStatus) -> Iterator[Proposal]:
     """Yield the pools in which services lack processors or memory."""
     needed: dict[str, dict[str, float]] = {}
     for stack in found.stacks:
@@ -310,6 +312,6 @@ def _enlarged(draft: Draft, found: FleetStatus) -> Iterator[Finding]:
         what = f"{pool} has no room for all tasks of {names}"
         joining = draft.grow(pool, number)
         if joining:
-            yield Finding(what, tuple(draft.describe(joining, pool)))
+            yield Proposal(what, tuple(draft.describe(joining, pool)))
         else:
-            yield Finding(f"{what}. No free server fits")
+            yield Proposal(f"{what}. No free server fits")

@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 
 from metalswarm.commands.proposals.backups import volumes_on
 from metalswarm.commands.proposals.draft import Draft
+from metalswarm.commands.status.findings import Code
 from metalswarm.commands.status.report import FleetStatus
 from metalswarm.compose.syntax.constraints import facts_of
 from metalswarm.settings.sections.fencing import Fence
@@ -32,7 +33,7 @@ def propose_fence(draft: Draft, status: FleetStatus, name: str, *, powered_off: 
     host = draft.fleet.hosts.get(name)
     if host is None or not (host.evict or ("hosts", name, "evict") in draft.more):
         return
-    bmc_answers = status.hosts[name].power.state in ("on", "off")
+    bmc_answers = status.hosts[name].power.code in (Code.ON, Code.OFF)
     # The status of a host on hold does not show whether its BMC answers.
     bmc_may_answer = bool(host.hold and host.bmc and not host.fence)
     if powered_off and not bmc_answers:

@@ -5,6 +5,7 @@ from enum import StrEnum
 from metalswarm.bmc.interface import Power
 from metalswarm.cluster.eviction import end_eviction
 from metalswarm.cluster.verdict import Check
+from metalswarm.commands.status.findings import Code, faulty
 from metalswarm.context import Context
 from metalswarm.machine.fencing import answers_ssh, observe_power
 from metalswarm.model.node import Node
@@ -44,4 +45,4 @@ def running_check(fleet: Fleet, host: HostSpec, sign: SignOfLife, node: Node | N
         )
     else:
         step = f"run `metalswarm power {host.name} off`. {repaired}"
-    return Check("on, evicted", False, f"is evicted, but {sign}, so it may serve outdated data", step)
+    return faulty(Code.ON, "evicted", f"is evicted, but {sign}, so it may serve outdated data", step)

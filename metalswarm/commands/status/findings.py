@@ -1,7 +1,8 @@
 """Results of `metalswarm status` for each host and for the fleet."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
+from enum import StrEnum
 from typing import Any
 
 from metalswarm.advice import Problem
@@ -9,6 +10,7 @@ from metalswarm.cluster.verdict import Check
 from metalswarm.commands.status.stacks import StackStatus
 from metalswarm.commands.status.upkeep import merged
 from metalswarm.features.status import FeatureStatus
+from metalswarm.model.finding import Cure, Finding, Severity
 from metalswarm.pki.expiry import Expiry
 from metalswarm.swarm.health.checkup import Checkup, with_conditions
 from metalswarm.volumes.inspecting.status import VolumeStatus
@@ -16,12 +18,42 @@ from metalswarm.volumes.inspecting.status import VolumeStatus
 LAYERS = ("power", "ready", "engine", "consul", "swarm", "manager")
 NOT_ASKED = Check("-", None)
 
-# States of an engine that runs no swarm node.
-_NO_ENGINE = ("stopped", "none", "silent", "no answer")
-# End of the state of a Consul agent that runs, while its host's swarm node does not.
-NODE_FAILS = "node not passing"
-# End of the state of a swarm node that is ready, while its containers reach no others.
-NO_OVERLAY = "no overlay"
+LABELS = {"manager": "container manager"}
+"""Names of layers for a person, to whom "manager" alone means a Swarm manager."""
+
+
+class Code(StrEnum):
+    """Results of checks on which a decision relies. Each is a :attr:`Check.code`."""
+
+    ON = "on"
+    OFF = "off"
+    NO_BMC = "no BMC"
+    # The BMC was not asked, because its jump host has failed.
+    NO_JUMP = "no jump host"
+    NO_ANSWER = "no answer"
+    NOT_ASKED = "not asked"
+    NOT_EXAMINED = "not examined"
+    UNREACHABLE = "unreachable"
+    NOT_INSTALLED = "none"
+    STOPPED = "stopped"
+    SILENT = "silent"
+    ACCEPTS_HOSTS = "accepts hosts"
+    ABSENT = "absent"
+    LOCKED = "locked"
+    RUNS_NO_TASKS = "runs no tasks"
+    # A Consul agent runs, while its host's swarm node does not.
+    NODE_FAILS = "node not passing"
+    # A swarm node is ready, while its containers reach no others.
+    NO_OVERLAY = "no overlay"
+
+
+# An engine with one of these runs no swarm node.
+_NO_ENGINE = (Code.STOPPED, Code.NOT_INSTALLED, Code.SILENT, Code.NO_ANSWER)
+
+
+def faulty(state: str, cause: str, detail: str, next_step: str = "") -> Check:
+    """Return a failed check that shows its cause after a role or a version."""
+    return Check(f"{state}, {cause}", False, detail, next_step, cause)
 
 
 @dataclass(frozen=True)
@@ -51,7 +83,7 @@ class HostStatus:
     certificate: str = ""
     hardware: Check = NOT_ASKED
     expiries: tuple[Expiry, ...] = ()
-    upkeep: tuple[Problem, ...] = ()
+    upkeep: tuple[Finding, ...] = ()
 
     @property
     def good(self) -> bool:
@@ -63,16 +95,25 @@ class HostStatus:
         checks: dict[str, Check] = {layer: getattr(self, layer) for layer in LAYERS}
         bad = {layer: check.detail or check.state for layer, check in checks.items() if check.good is False}
         follows: tuple[str, ...] = ()
-        if "power" in bad and self.power.state == "off":
+        if "power" in bad and self.power.code == Code.OFF:
             follows = LAYERS[1:]
         elif "ready" in bad and self.engine == NOT_ASKED:  # its system answers nothing
             follows = LAYERS[2:]
-        elif "engine" in bad and self.engine.state in _NO_ENGINE:
+        elif "engine" in bad and self.engine.code in _NO_ENGINE:
             follows = ("swarm", "manager")
-        if self.consul.state.endswith(NODE_FAILS) and bad.keys() & {"engine", "swarm"}:
+        if self.consul.code == Code.NODE_FAILS and bad.keys() & {"engine", "swarm"}:
             follows += ("consul",)
         faults = {layer: what for layer, what in bad.items() if layer not in follows}
         return faults | ({"hardware": self.hardware.detail} if self.hardware.good is False else {})
+
+    def findings(self) -> Iterator[Finding]:
+        """Yield :attr:`faults` with their codes. Failing hardware is a warning, because it is no setting."""
+        for layer, what in self.faults.items():
+            check: Check = getattr(self, layer)
+            code, text = "-".join([layer, *check.code.lower().split()]), f"{LABELS.get(layer, layer)}: {what}"
+            severity = Severity.WARNING if layer == "hardware" else Severity.FAULT
+            cure = Cure.from_text(check.next_step) or None
+            yield Finding(code, f"host {self.host}", severity, f"{self.host}: {text}", cure)
 
     def to_dict(self) -> dict[str, Any]:
         layers = {layer: getattr(self, layer).to_dict() for layer in LAYERS}
@@ -107,7 +148,7 @@ class Findings:
     """
 
     hosts: dict[str, HostStatus]
-    strangers: tuple[Problem, ...] = field(default=())
+    strangers: tuple[Finding, ...] = field(default=())
     stacks: tuple[StackStatus, ...] = field(default=())
     note: str = ""
     lost: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
@@ -120,18 +161,18 @@ class Findings:
     volumes: tuple[VolumeStatus, ...] = ()
     reminder: str = ""
     features: tuple[FeatureStatus, ...] = ()
-    portainer: tuple[Problem, ...] = ()
+    portainer: tuple[Finding, ...] = ()
     used_consents: Mapping[str, int] = field(default_factory=dict)
     complete_advice: Callable[[str], str] = field(default=str, repr=False, compare=False)
 
     @property
     def good(self) -> bool:
-        return not (self.strangers or self.problems or self.upkeep) and all(host.good for host in self.hosts.values())
+        return not self.fleet_faults and all(host.good for host in self.hosts.values())
 
     @property
-    def upkeep(self) -> tuple[Problem, ...]:
+    def upkeep(self) -> tuple[Finding, ...]:
         """Certificates that expire soon, and pending fixes. A running update may be about to cure them."""
-        return () if self.updating else merged({name: host.upkeep for name, host in self.hosts.items()})
+        return () if self.updating else tuple(merged({name: host.upkeep for name, host in self.hosts.items()}))
 
     @property
     def conditions(self) -> list[Checkup]:
@@ -140,9 +181,20 @@ class Findings:
         return with_conditions(one for service in services for one in service.conditions)
 
     @property
-    def problems(self) -> tuple[Problem, ...]:
+    def problems(self) -> tuple[Finding, ...]:
         """Problems of volumes, of host features, of services in the settings, and of Portainer."""
         of_volumes = (problem for volume in self.volumes for problem in volume.problems())
         of_features = (problem for feature in self.features for problem in feature.problems())
-        of_stacks = (problem for stack in self.stacks for problem in stack.problems())
-        return (*of_volumes, *of_features, *of_stacks, *self.portainer)
+        of_stacks = (problem for stack in self.stacks for problem in stack.faults())
+        return (*of_volumes, *map(_as_finding, of_features), *of_stacks, *self.portainer)
+
+    @property
+    def fleet_faults(self) -> tuple[Finding, ...]:
+        """All faults that are not those of one host's layers."""
+        return (*self.problems, *self.strangers, *self.upkeep)
+
+
+def _as_finding(problem: Finding | Problem) -> Finding:
+    if isinstance(problem, Finding):
+        return problem
+    return Finding.fault("notify-fails", "notifications", problem.what, Cure.from_text(problem.next_step))

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from typing import Any
 
-from metalswarm.advice import UP, Problem
+from metalswarm.advice import UP
 from metalswarm.cluster.verdict import Check
 from metalswarm.commands.status.ask_host import (
     SILENT,
@@ -18,7 +18,7 @@ from metalswarm.commands.status.ask_host import (
 )
 from metalswarm.commands.status.checkups import read_all_checkups
 from metalswarm.commands.status.evicted import running_check
-from metalswarm.commands.status.findings import NOT_ASKED, HostStatus
+from metalswarm.commands.status.findings import NOT_ASKED, Code, HostStatus, faulty
 from metalswarm.commands.status.hardware import QUICK_SECONDS, complete_health
 from metalswarm.commands.status.host_certificates import accepting_check, expired_check
 from metalswarm.commands.status.last_update import DeployedService
@@ -51,10 +51,11 @@ from metalswarm.docker.api import DockerApi
 from metalswarm.errors import ClusterError
 from metalswarm.features.floating.spec import candidates
 from metalswarm.features.status import ClusterView, FeatureStatus, observe_cluster_features
+from metalswarm.model.finding import Finding, Severity
 from metalswarm.model.node import Node
 from metalswarm.model.task import tasks_by_service
 from metalswarm.parallel import in_background
-from metalswarm.pki.expiry import expiries_of
+from metalswarm.pki.expiry import expiries_of, expiry_findings
 from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec
 from metalswarm.stackengine.driver import RingNode
 from metalswarm.stackengine.ring import read_nodes
@@ -216,7 +217,7 @@ def _report(
     with_strangers: bool,
     updating: bool,
 ) -> FleetStatus:
-    strangers: list[Problem] = []
+    strangers: list[Finding] = []
     lost = {}
     for cluster_id, answers in clusters.items():
         cluster = fleet.clusters[cluster_id]
@@ -252,7 +253,7 @@ def _with_doubts(
 def _unexamined(status: HostStatus) -> HostStatus:
     """Describe a host whose examination took too long. That says nothing about its power or its services."""
     step = f"run `metalswarm status {status.host}`, which asks fewer hosts. The host or this machine may only be busy"
-    ready = Check("not examined", False, f"its examination did not finish within {_HOSTS_SECONDS:.0f} s", step)
+    ready = Check(Code.NOT_EXAMINED, False, f"its examination did not finish within {_HOSTS_SECONDS:.0f} s", step)
     return replace(status, power=NOT_ASKED, ready=ready)
 
 
@@ -357,13 +358,13 @@ def _observe_host(host: HostSpec, own: HostAnswers, cluster: _ClusterAnswers) ->
     engine_status = own.engine.value if own.engine else None
     engine_end = engine_status.not_after if engine_status else None
     expiries = expiries_of(host, datetime.now(UTC), engine=engine_end, consul=own.consul_end)
-    expired = {one.layer: expired_check(one) for one in expiries if one.expired}
+    expired = {layer: expired_check(fault) for layer, fault in expiry_findings(expiries, Severity.FAULT).items()}
     if engine.good:
         engine = expired.get("engine", engine)
     consul = expired.get("consul") or _advised(consul_check(host, member, members.why, own.consul), members)
     if own.lost_rules and engine.good:
         lost = own.lost_rules
-        engine = Check(f"{engine.state}, firewall rules lost", False, lost.seen, lost.next_step)
+        engine = faulty(engine.state, "firewall rules lost", lost.seen, lost.next_step)
     if engine.good and engine_status and engine_status.accepts_hosts:
         engine = accepting_check(host, engine.state)
     swarm = _advised(swarm_check(host, node, nodes.why, own.moved), nodes)
@@ -420,16 +421,16 @@ def _container_manager_check(host: HostSpec, answer: Answer[dict[str, RingNode]]
         return NOT_ASKED
     node = (answer.value or {}).get(host.name)
     if node is None:
-        return Check("no answer" if answer.why else "absent", False, answer.why or "not registered")
+        return Check(Code.NO_ANSWER if answer.why else Code.ABSENT, False, answer.why or "not registered")
     role, wanted = ("admin" if is_admin else "member" for is_admin in (node.admin, host.is_container_manager))
     if not node.active:
-        return Check(f"{role}, inactive", False, "its node is inactive")
+        return faulty(role, "inactive", "its node is inactive")
     if role != wanted:
-        return Check(f"{role}, active", False, f"its node is {role}, wanted {wanted}")
+        return Check(f"{role}, active", False, f"its node is {role}, wanted {wanted}", cause=f"wanted as {wanted}")
     return Check(role, True)
 
 
-def _strangers(fleet: Fleet, id_: str, seen: _ClusterAnswers) -> Iterator[Problem]:
+def _strangers(fleet: Fleet, id_: str, seen: _ClusterAnswers) -> Iterator[Finding]:
     """Yield what a cluster has and the settings do not want."""
     cluster = fleet.clusters[id_]
     yield from fixed_settings(cluster, seen.settings)

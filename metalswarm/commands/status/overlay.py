@@ -1,12 +1,11 @@
 """Hosts that have lost only the overlay network. Their nodes stay ready, and the services on other hosts suffer."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.verdict import Check
 from metalswarm.commands.doctor.overlay import probe_overlay
-from metalswarm.commands.status.findings import NO_OVERLAY
+from metalswarm.commands.status.findings import Code, faulty
 from metalswarm.context import Context
 from metalswarm.errors import Cancelled, MetalError
 from metalswarm.parallel import in_parallel
@@ -52,11 +51,10 @@ def cut_off(results: Mapping[_Pair, bool]) -> dict[str, list[str]]:
 def without_overlay(node: Check, cluster: ClusterSpec, host: str, peers: Sequence[str]) -> Check:
     """Describe the node of such a host."""
     port = f"{cluster.swarm.data_path_port}/udp"
-    return replace(
-        node,
-        state=f"{node.state}, {NO_OVERLAY}",
-        good=False,
-        detail=f"its containers do not reach {names_in_short(peers)}: the overlay network ({port}) gets no answer",
-        next_step=f"run `metalswarm doctor {host}`, which finds out what drops the overlay network ({port}) of {host}. "
+    return faulty(
+        node.state,
+        Code.NO_OVERLAY,
+        f"its containers do not reach {names_in_short(peers)}: the overlay network ({port}) gets no answer",
+        f"run `metalswarm doctor {host}`, which finds out what drops the overlay network ({port}) of {host}. "
         "Restart no service, because the tasks on other hosts may fail only for this reason",
     )

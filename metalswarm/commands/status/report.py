@@ -4,10 +4,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from metalswarm.advice import UP, naming_stack, on_host, refresh_docker
+from metalswarm.advice import UP, on_host, refresh_docker
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.verdict import Check
-from metalswarm.commands.status.findings import NODE_FAILS, NOT_ASKED, Findings
+from metalswarm.commands.status.findings import NOT_ASKED, Code, Findings, faulty
 from metalswarm.commands.status.next_step import choose_next_step
 from metalswarm.consul.state import CatalogMember
 from metalswarm.docker.packet_filter import no_forwarding
@@ -16,11 +16,9 @@ from metalswarm.errors import BmcError, BmcFault, MetalError, SettingsError
 from metalswarm.host.service import UnitState
 from metalswarm.host.spec import ReadyStatus
 from metalswarm.masking import masked_output
+from metalswarm.model.finding import Cure, Finding
 from metalswarm.model.node import Node, Role
 from metalswarm.settings.spec import EngineRule, HostSpec, PowerState, Purpose
-
-NO_JUMP = "no jump host"
-"""Power state of a host whose BMC was not asked, because its jump host has failed."""
 
 UNKNOWN = "unknown"
 """State of hardware whose health could not be read."""
@@ -33,10 +31,15 @@ class FleetStatus(Findings):
     @property
     def next_step(self) -> str:
         """The cure of the worst cause; empty if nothing needs a repair."""
-        return self.completed(self.complete_advice(choose_next_step(self)))
+        return self.advice(choose_next_step(self))
 
-    def completed(self, step: str) -> str:
-        return naming_stack(step, self.stack) if self.stack else step
+    def advice(self, cure: Cure | None) -> str:
+        """Return a cure with all that a person must type: the stack, and the renewal of a used consent."""
+        return self.complete_advice(cure.text(self.stack)) if cure else ""
+
+    @property
+    def findings(self) -> list[Finding]:
+        return [*(finding for host in self.hosts.values() for finding in host.findings()), *self.fleet_faults]
 
     def to_dict(self) -> dict[str, Any]:
         features: dict[str, list[dict[str, Any]]] = {}
@@ -45,12 +48,16 @@ class FleetStatus(Findings):
         return {
             "good": self.good,
             "hosts": {name: host.to_dict() for name, host in self.hosts.items()},
-            "strangers": [stranger.what for stranger in self.strangers],
+            "strangers": [stranger.text for stranger in self.strangers],
             "stacks": [stack.to_dict() for stack in self.stacks],
             "volumes": [volume.to_dict() for volume in self.volumes],
             **features,
-            "services": [problem.what for problem in self.problems],
-            "upkeep": [problem.what for problem in self.upkeep],
+            "services": [problem.text for problem in self.problems],
+            "upkeep": [problem.text for problem in self.upkeep],
+            "findings": [
+                finding.to_dict() | {"next_step": self.advice(finding.cure and finding.cure.with_update())}
+                for finding in self.findings
+            ],
             "note": "; ".join(filter(None, (self.note, self.reminder))),
             "updating": self.updating,
             "next_step": self.next_step,
@@ -72,15 +79,15 @@ _NO_LOGIN = (BmcFault.AUTH, BmcFault.PRIVILEGE, BmcFault.NO_SLOT, BmcFault.SUITE
 def bmc_state(error: MetalError) -> str:
     """Describe the error of a BMC in one or two words."""
     if isinstance(error, SettingsError):
-        return "not asked"
+        return Code.NOT_ASKED
     if not isinstance(error, BmcError):
         return "error"
     if error.word == "busy":
         return "busy"
     if error.fault is BmcFault.JUMP:
-        return NO_JUMP
+        return Code.NO_JUMP
     if error.fault in (BmcFault.TIMEOUT, BmcFault.UNREACHABLE):
-        return "no answer"
+        return Code.NO_ANSWER
     if error.fault is BmcFault.CERTIFICATE:
         return "other certificate"
     return "no login" if error.fault in _NO_LOGIN else "error"
@@ -92,10 +99,10 @@ def power_check(host: HostSpec, state: str | None, error: MetalError | None = No
     :param state: `on`, `off`, or None if the BMC did not answer because of `error`.
     """
     if host.bmc is None:
-        return Check("no BMC", None)
+        return Check(Code.NO_BMC, None)
     if state is None:
         if error is None:
-            return Check("no answer", False)
+            return Check(Code.NO_ANSWER, False)
         what = "; ".join(error.problems) if isinstance(error, SettingsError) else error.brief
         return Check(bmc_state(error), False, what, " ".join(error.next_step.split()) or UP)
     wanted = host.power.value
@@ -118,19 +125,18 @@ def engine_check(host: HostSpec, seen: EngineStatus | None, why: str = "") -> Ch
     """
     wanted = host.purpose.has_docker
     if seen is None:
-        return Check("no answer", False, why) if wanted else NOT_ASKED
+        return Check(Code.NO_ANSWER, False, why) if wanted else NOT_ASKED
     if not seen.active:
-        stopped = Check("stopped", False) if seen.installed else Check("none", False, "not installed")
+        stopped = Check(Code.STOPPED, False) if seen.installed else Check(Code.NOT_INSTALLED, False, "not installed")
         return stopped if wanted else NOT_ASKED
+    version = seen.version or Code.SILENT
     if not wanted:
-        return Check(seen.version or "silent", False, "runs, wanted none")
+        return Check(version, False, "runs, wanted none", cause="unwanted")
     if seen.edited and host.engine is not EngineRule.KEEP:
-        return Check(
-            f"{seen.version or 'silent'}, other daemon.json", False, "it was changed by hand", refresh_docker(host.name)
-        )
+        return faulty(version, "other daemon.json", "it was changed by hand", refresh_docker(host.name))
     if seen.no_forwarding:
         found = no_forwarding(host.name)
-        return Check(f"{seen.version or 'silent'}, no IP forwarding", False, found.seen, found.next_step)
+        return faulty(version, "no IP forwarding", found.seen, found.next_step)
     if seen.version and seen.runtime_exposed and host.engine is not EngineRule.KEEP:
         return Check(
             f"{seen.version}, runtime unprotected",
@@ -138,7 +144,7 @@ def engine_check(host: HostSpec, seen: EngineStatus | None, why: str = "") -> Ch
             "unattended-upgrades may replace containerd and runc while services run",
             "run `pulumi up --refresh`, which excludes them without a restart",
         )
-    return Check(seen.version, True) if seen.version else Check("silent", False, "does not answer")
+    return Check(seen.version, True) if seen.version else Check(Code.SILENT, False, "does not answer")
 
 
 def consul_check(host: HostSpec, member: CatalogMember | None, why: str = "", unit: UnitState | None = None) -> Check:
@@ -151,15 +157,15 @@ def consul_check(host: HostSpec, member: CatalogMember | None, why: str = "", un
         return NOT_ASKED
     # The cluster notices later that an agent has stopped, and then lists it as failed or not at all.
     if unit and unit.load != "not-found" and unit.active in ("inactive", "failed"):
-        return Check("stopped", False)
+        return Check(Code.STOPPED, False)
     if member is None:
-        return Check("no answer" if why else "absent", False, why or "no agent in the cluster")
+        return Check(Code.NO_ANSWER if why else Code.ABSENT, False, why or "no agent in the cluster")
     role = "leader" if member.leader else "server" if member.voter else "client"
     if not member.alive:
-        return Check(f"{role}, failed", False, "its agent does not answer the others")
+        return faulty(role, "failed", "its agent does not answer the others")
     if member.voter != host.is_consul_server:
         wanted = "server" if host.is_consul_server else "client"
-        return Check(f"{role}, wanted as {wanted}", False, f"its agent is {role}, wanted {wanted}")
+        return faulty(role, f"wanted as {wanted}", f"its agent is {role}, wanted {wanted}")
     if not member.healthy:
         lacks = "its server is unhealthy, or does not store new entries: its disk may be full or read-only"
         restart, journal = (
@@ -167,9 +173,9 @@ def consul_check(host: HostSpec, member: CatalogMember | None, why: str = "", un
             on_host(host.name, "journalctl -u consul -n 50"),
         )
         cure = f"run {restart}. If the server stays unhealthy, {journal} shows the cause"
-        return Check(f"{role}, unhealthy", False, lacks, cure)
+        return faulty(role, "unhealthy", lacks, cure)
     if not member.swarm_passing:
-        return Check(f"{role}, {NODE_FAILS}", False, "the check of its swarm node fails")
+        return faulty(role, Code.NODE_FAILS, "the check of its swarm node fails")
     return Check(role, True)
 
 
@@ -177,7 +183,7 @@ def locked_check(host: str, *, has_leader: bool) -> Check:
     """Describe a manager of a swarm with autolock that has restarted."""
     typed = f"run `metalswarm ssh --tty {host} docker swarm unlock`, and type the swarm's unlock key"
     step = f"{UP}: it unlocks {host} with the key from another manager" if has_leader else typed
-    return Check("locked", False, "the manager has restarted and is locked (autolock)", step)
+    return Check(Code.LOCKED, False, "the manager has restarted and is locked (autolock)", step)
 
 
 def with_swarm_error(check: Check, engine: EngineStatus | None) -> Check:
@@ -203,7 +209,7 @@ def swarm_check(host: HostSpec, node: Node | None, why: str = "", moved: str = "
     if host.purpose is not Purpose.SWARM:
         return NOT_ASKED
     if node is None:
-        return Check("no answer" if why else "absent", False, why or "no node in the swarm")
+        return Check(Code.NO_ANSWER if why else Code.ABSENT, False, why or "no node in the swarm")
     role = "leader" if node.leader else node.role.value
     wanted = Role.MANAGER if host.is_manager else Role.WORKER
     pairs = ((node.state, "ready"), (node.availability, host.availability.value))
@@ -211,12 +217,14 @@ def swarm_check(host: HostSpec, node: Node | None, why: str = "", moved: str = "
         seen, lacks = (" and ".join(words) for words in zip(*wrong, strict=True))
         usual = " (normal for a minute after a leader election)" if node.state == "unknown" else ""
         detail = f"its node is {seen}, wanted {lacks}{usual}"
-        return Check(f"{role}, {node.state}, {node.availability}", False, detail)
+        is_excluded = node.availability not in ("active", host.availability.value)
+        cause = Code.RUNS_NO_TASKS if is_excluded else "other availability" if node.ready else "not ready"
+        return Check(f"{role}, {node.state}, {node.availability}", False, detail, cause=cause)
     if node.role is not wanted:
         lacks = f"its node is {node.role.value}, wanted {wanted.value}"
-        return Check(f"{role}, wanted as {wanted.value}", False, lacks)
+        return faulty(role, f"wanted as {wanted.value}", lacks)
     if node.role is Role.MANAGER and not node.reachable:
-        return Check(f"{role}, unreachable", False, "the leader does not reach its node")
+        return faulty(role, "unreachable", "the leader does not reach its node")
     if moved:
-        return Check(f"{role}, other address", False, f"its node {moved}", _JOIN_AGAIN[node.role])
+        return faulty(role, "other address", f"its node {moved}", _JOIN_AGAIN[node.role])
     return Check(role, True, f"node {node.id}")

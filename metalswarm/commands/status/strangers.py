@@ -2,24 +2,23 @@
 
 from collections.abc import Collection, Iterator, Sequence
 
-from metalswarm.advice import UP, Problem, on_host
+from metalswarm.model.finding import REFRESH, UPDATE, Cure, Edit, Finding, Look, Run
 from metalswarm.model.node import Node, Role
 from metalswarm.settings.spec import ClusterSpec, Fleet
 from metalswarm.swarm.state import SwarmState
 
 
-def fixed_settings(cluster: ClusterSpec, swarm: SwarmState | None) -> Iterator[Problem]:
+def fixed_settings(cluster: ClusterSpec, swarm: SwarmState | None) -> Iterator[Finding]:
     """Yield settings that the swarm does not have, and that nothing changes after its creation."""
     for key, (found, wanted) in (swarm.fixed(cluster.swarm) if swarm else {}).items():
-        yield Problem(
-            f"{cluster.name}: swarm.{key} is {', '.join(found)} since its creation, wanted {wanted}",
-            f"set `clusters.{cluster.name}.swarm.{key}: {found[0]}` in the stack file, then run `pulumi up`",
-        )
+        text = f"{cluster.name}: swarm.{key} is {', '.join(found)} since its creation, wanted {wanted}"
+        cure = Cure(Edit(f"clusters.{cluster.name}.swarm.{key}", found[0])).with_update()
+        yield Finding.fault("fixed-setting", f"cluster {cluster.name}", text, cure)
 
 
 def unknown_nodes(
     fleet: Fleet, cluster: ClusterSpec, nodes: Sequence[Node], with_data: Collection[str] = ()
-) -> Iterator[Problem]:
+) -> Iterator[Finding]:
     """Yield nodes of hosts that are not in the cluster, then old entries of hosts that are.
 
     :param with_data: hosts that have a volume. Removing their node by hand would leave it behind.
@@ -29,38 +28,39 @@ def unknown_nodes(
     unknown = [node for node in nodes if not any(node.is_of(name) for name in wanted)]
     for node in unknown:
         host = next((name for name in (*fleet.hosts, *fleet.unmanaged) if node.is_of(name)), node.name)
-        step = _removal(node, leader)
+        cure = _removal(node, leader)
         if host in with_data:
-            step = (
-                f"run `pulumi up`, which takes care of the volumes on {host} before it leaves. If that has no changes, "
-                f"add {host} to a pool of {cluster.name} for one update"
+            cure = Cure(
+                t"run {UPDATE}, which takes care of the volumes on {host} before it leaves",
+                remark=f". If that has no changes, add {host} to a pool of {cluster.name} for one update",
             )
-        yield Problem(f"swarm {cluster.name}: {_shown(node)} {_wanted_of(fleet, host)}", step)
+        text = f"swarm {cluster.name}: {_shown(node)} {_wanted_of(fleet, host)}"
+        yield Finding.fault("unknown-node", f"node {node.id}", text, cure)
     for node in nodes:
         if node not in unknown and not node.ready and sum(node.name == other.name for other in nodes) > 1:
             old = f"swarm {cluster.name}: {node.name} also has an old node entry ({node.id}, {node.state})"
-            yield Problem(old, _removal(node, leader))
+            yield Finding.fault("old-node", f"node {node.id}", old, _removal(node, leader))
 
 
-def unknown_members(fleet: Fleet, cluster: ClusterSpec, what: str, names: Collection[str]) -> Iterator[Problem]:
+def unknown_members(fleet: Fleet, cluster: ClusterSpec, what: str, names: Collection[str]) -> Iterator[Finding]:
     """Yield members of Consul or the container manager that are not in the cluster.
 
     :param what: `Consul` or `controller`.
     """
     for name in sorted(set(names) - set(cluster.hosts)):
-        yield Problem(
-            f"{what} {cluster.name}: {name} {_wanted_of(fleet, name)}",
-            UP if name in fleet.hosts else f"switch {name} off, or add it to a pool in the stack file",
-        )
+        pool = Edit("", None, words="add it to a pool in the stack file")
+        cure = Cure("run ", REFRESH) if name in fleet.hosts else Cure(Look(f"switch {name} off"), ", or ", pool)
+        text = f"{what} {cluster.name}: {name} {_wanted_of(fleet, name)}"
+        yield Finding.fault("unknown-member", f"host {name}", text, cure)
 
 
-def _removal(node: Node, leader: str) -> str:
+def _removal(node: Node, leader: str) -> Cure:
     """Return the command that removes a node. Docker refuses to remove a manager before it is a worker."""
     if not leader:
-        return UP
+        return Cure("run ", REFRESH)
     demote = f"docker node demote {node.id} && " if node.role is Role.MANAGER else ""
     moves = "" if node.down else ". Its tasks move to other nodes. To keep the node, add its host to a pool instead"
-    return f"run {on_host(leader, f'{demote}docker node rm --force {node.id}')}{moves}"
+    return Cure("run ", Run.on_host(leader, f"{demote}docker node rm --force {node.id}"), remark=moves)
 
 
 def _shown(node: Node) -> str:

@@ -1,30 +1,35 @@
 """Faults that have done no harm yet: certificates that expire soon, and pending fixes of Docker. No I/O."""
 
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 
-from metalswarm.advice import Problem, on_host
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.docker.spec import EngineStatus, describe_fixes
-from metalswarm.pki.expiry import Expiry
+from metalswarm.model.finding import REFRESH, Cure, Finding, Run, Severity
+from metalswarm.pki.expiry import Expiry, expiry_findings
 from metalswarm.settings.validate import natural
 
-_INSTALL = "run `pulumi up --refresh`, which installs them and restarts Docker Engine on each affected host in turn"
+_INSTALL = Cure(t"run {REFRESH}, which installs them and restarts Docker Engine on each affected host in turn")
 
 
-def upkeep_of(host: str, expiries: tuple[Expiry, ...], engine: EngineStatus | None) -> Iterator[Problem]:
-    """Yield these faults of one host, without its name."""
-    yield from (Problem(str(one), one.next_step) for one in expiries if one.soon)
+def upkeep_of(host: str, expiries: tuple[Expiry, ...], engine: EngineStatus | None) -> Iterator[Finding]:
+    """Yield these warnings of one host. Their texts do not name it."""
+    yield from expiry_findings(expiries, Severity.WARNING).values()
     if engine and engine.fixes:
-        yield Problem(f"fixes of Docker's packages are pending: {describe_fixes(engine.fixes)}", _INSTALL)
+        text = f"fixes of Docker's packages are pending: {describe_fixes(engine.fixes)}"
+        yield Finding.warning("fixes-pending", f"host {host}", text, _INSTALL)
     if engine and engine.fixes_unknown:
-        refresh = on_host(host, "if command -v apt-get; then apt-get update; else dnf makecache; fi")
-        yield Problem(f"pending fixes of Docker's packages are unknown: {engine.fixes_unknown}", f"run {refresh}")
+        text = f"pending fixes of Docker's packages are unknown: {engine.fixes_unknown}"
+        refresh = Run.on_host(host, "if command -v apt-get; then apt-get update; else dnf makecache; fi")
+        yield Finding.warning("fixes-unknown", f"host {host}", text, Cure("run ", refresh))
 
 
-def merged(by_host: Mapping[str, tuple[Problem, ...]]) -> tuple[Problem, ...]:
-    """Return one problem for all hosts that have the same."""
-    hosts: dict[Problem, list[str]] = {}
+def merged(by_host: Mapping[str, tuple[Finding, ...]]) -> Iterator[Finding]:
+    """Yield one fault of the fleet for all hosts that have the same warning."""
+    hosts: dict[Finding, list[str]] = {}
     for name in sorted(by_host, key=natural):
-        for problem in by_host[name]:
-            hosts.setdefault(problem, []).append(name)
-    return tuple(Problem(f"{names_in_short(names)}: {one.what}", one.next_step) for one, names in hosts.items())
+        for warning in by_host[name]:
+            hosts.setdefault(replace(warning, subject=""), []).append(name)
+    for warning, names in hosts.items():
+        subject = f"host{'s' * (len(names) > 1)} {', '.join(names)}"
+        yield Finding.fault(warning.code, subject, f"{names_in_short(names)}: {warning.text}", warning.cure)

@@ -8,12 +8,12 @@ from functools import partial
 from time import time
 from typing import Any
 
-from metalswarm.advice import Problem, on_host
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError, HostFault
 from metalswarm.features.backups.plan import FEATURE
 from metalswarm.features.status import ClusterView, FeatureStatus
 from metalswarm.host.connection import connect_quietly
+from metalswarm.model.finding import Cure, Finding, Look, Run
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.spec import ClusterSpec
 from metalswarm.swarm.managers import ReachableManagers
@@ -46,7 +46,7 @@ class ClusterBackups(FeatureStatus):
 
     cluster: str
     backups: Mapping[str, BackupStatus]
-    faults: tuple[Problem, ...] = ()
+    faults: tuple[Finding, ...] = ()
     gaps: Sequence[Gap] | None = ()
     other_writers: Mapping[str, Snapshot] = field(default_factory=dict)
 
@@ -54,7 +54,7 @@ class ClusterBackups(FeatureStatus):
     def subject(self) -> str:
         return f"the volume backups of {self.cluster}"
 
-    def problems(self) -> Sequence[Problem]:
+    def problems(self) -> Sequence[Finding]:
         return (*self.faults, *(self._hidden_data(gap) for gap in self.gaps or () if gap.inside))
 
     def lines(self) -> Sequence[str]:
@@ -85,13 +85,14 @@ class ClusterBackups(FeatureStatus):
             return [f"{self.cluster}: no manager answers, so the mounts without a backup are unknown"]
         return [f"warning: {gap.note}" for gap in self.gaps if not gap.inside]
 
-    def _hidden_data(self, gap: Gap) -> Problem:
-        return Problem(
-            str(gap),
-            f"copy the files in {gap.target} out of the running container of {gap.service}, mount a named volume at "
-            f"that path, and put them back. If they need no backup, add `{gap.exclude}` to "
-            f"`clusters.{self.cluster}.backup.volumes.exclude` in the stack file",
+    def _hidden_data(self, gap: Gap) -> Finding:
+        cure = Cure(
+            Look(f"copy the files in {gap.target} out of the running container of {gap.service}"),
+            ", mount a named volume at that path, and put them back",
+            remark=f". If they need no backup, add `{gap.exclude}` to `clusters.{self.cluster}.backup.volumes.exclude` "
+            "in the stack file",
         )
+        return Finding.fault("data-without-backup", f"service {gap.service} in {self.cluster}", str(gap), cure)
 
     def annotate(self, volumes: tuple[VolumeStatus, ...]) -> tuple[VolumeStatus, ...]:
         return tuple(replace(volume, backup=self.backups.get(volume.name)) for volume in volumes)
@@ -99,7 +100,7 @@ class ClusterBackups(FeatureStatus):
     def to_dict(self) -> dict[str, Any]:
         return {
             "cluster": self.cluster,
-            "repository_faults": [fault.what for fault in self.faults],
+            "repository_faults": [fault.text for fault in self.faults],
             "other_writers": {whose: last.time for whose, last in self.other_writers.items()},
             "no_backup": self.gaps and [asdict(gap) for gap in self.gaps],
         }
@@ -132,7 +133,7 @@ def observe(ctx: Context, view: ClusterView) -> ClusterBackups | None:
     return ClusterBackups(cluster.name, found, faults, _gaps(ctx, cluster), others)
 
 
-def _state_faults(ctx: Context, cluster: ClusterSpec) -> Iterator[Problem]:
+def _state_faults(ctx: Context, cluster: ClusterSpec) -> Iterator[Finding]:
     """Ask each manager, because only the leader takes these backups."""
 
     def ask(host: str) -> str:
@@ -143,8 +144,9 @@ def _state_faults(ctx: Context, cluster: ClusterSpec) -> Iterator[Problem]:
     hosts = [host for host in cluster.managers if (role := FEATURE.spec(ctx.fleet, host)) and role.state]
     for host, error in in_parallel(ask, [host for host in hosts if not off_limits(ctx, host)]).items():
         if error:
-            step = f"correct that on {host}; its timer tries again within 5 minutes"
-            yield Problem(f"the state of {cluster.name} gets no backup: {error}", step)
+            cure = Cure(Look(f"correct that on {host}"), "; its timer tries again within 5 minutes")
+            text = f"the state of {cluster.name} gets no backup: {error}"
+            yield Finding.fault("state-backup-failed", f"cluster {cluster.name}", text, cure)
 
 
 def _gaps(ctx: Context, cluster: ClusterSpec) -> list[Gap] | None:
@@ -216,15 +218,20 @@ def _cure(cluster: ClusterSpec, catalog: Catalog) -> str:
     return cure_at_url(catalog.silent.get(wanted.server, "")) if wanted and wanted.url else ""
 
 
-def _faults(ctx: Context, cluster: ClusterSpec, catalog: Catalog) -> Iterator[Problem]:
+def _faults(ctx: Context, cluster: ClusterSpec, catalog: Catalog) -> Iterator[Finding]:
     for place, why in catalog.silent.items():
         if not (place in ctx.fleet.hosts and off_limits(ctx, place)):  # the row of the host has the fault, or the hold
             what = f"the backups of {cluster.name} on {place} cannot be listed: {why}"
-            yield Problem(what, _cure(cluster, catalog) or f"look at the backup server on {place}, and at the network")
+            look = Look(f"look at the backup server on {place}, and at the network")
+            cure = Cure.from_text(_cure(cluster, catalog)) or Cure(look)
+            yield Finding.fault("repository-silent", f"repository {place}", what, cure)
     for place, fault in catalog.faults.items():
-        check = on_host(catalog.asked[place], "systemctl start metalswarm-backup-check")
-        key = f"clusters.{cluster.name}.backup.volumes"
-        room = f"make room on {place}, or name hosts with larger disks or a URL in `{key}.to`"
-        cure = f"{room}. To keep fewer backups, lower `{key}.keep`" if fault == _FULL else ""
         what = f"the backup repository of {cluster.name} on {place}: {fault}"
-        yield Problem(what, cure or f"correct that, then run {check}")
+        if fault == _FULL:
+            key = f"clusters.{cluster.name}.backup.volumes"
+            room = Look(f"make room on {place}, or name hosts with larger disks or a URL in `{key}.to`")
+            code, cure = "repository-full", Cure(room, remark=f". To keep fewer backups, lower `{key}.keep`")
+        else:
+            check = Run.on_host(catalog.asked[place], "systemctl start metalswarm-backup-check")
+            code, cure = "repository-faulty", Cure("correct that, then run ", check)
+        yield Finding.fault(code, f"repository {place}", what, cure)

@@ -1,15 +1,16 @@
 """The holders of a cluster's floating address."""
 
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
-from metalswarm.advice import Problem
+from metalswarm.advice import TEST_CONNECTIONS
 from metalswarm.context import Context
 from metalswarm.features.floating.answers import Candidate
 from metalswarm.features.floating.peers import ask_hosts
 from metalswarm.features.floating.spec import ADMIT_VRRP, NAME, candidates
 from metalswarm.features.status import ClusterView, FeatureStatus
+from metalswarm.model.finding import REFRESH, Cure, Finding, Look
 
 
 @dataclass(frozen=True)
@@ -24,7 +25,7 @@ class FloatingStatus(FeatureStatus):
     cluster: str
     address: str
     holders: tuple[str, ...]
-    problem: Problem | None = None
+    problem: Finding | None = None
 
     def __str__(self) -> str:
         return f"{self.cluster}: floating address {self.address} is on {' and '.join(self.holders) or 'no host'}"
@@ -33,7 +34,7 @@ class FloatingStatus(FeatureStatus):
     def subject(self) -> str:
         return f"the floating address {self.address}"
 
-    def problems(self) -> list[Problem]:
+    def problems(self) -> list[Finding]:
         return [self.problem] if self.problem else []
 
     def lines(self) -> list[str]:
@@ -61,24 +62,27 @@ def count_holders(
     # A host does not answer its own ARP request, so an answer to the only holder comes from a second machine.
     macs = sorted({mac.lower() for name in own or seen for mac in seen[name].other}) if len(own) < 2 else []
     found = FloatingStatus(cluster, address, (*own, *macs))
+
+    def with_fault(code: str, text: str, cure: Cure) -> FloatingStatus:
+        return replace(found, problem=Finding.fault(code, found.subject, text, cure))
+
     if not answers:
         what = f"{cluster}: the holder of the floating address {address} is unknown, because no host could be asked"
-        problem = Problem(what, "run `metalswarm doctor`, which tests the connections")
-    elif len(own) > 1:
-        step = f"{ADMIT_VRRP} {' and '.join(own)}"
-        problem = Problem(f"{found} at once", step)
-    elif macs and evicted and {*hosts} <= {*answers, *evicted}:
+        return with_fault("floating-unknown", what, TEST_CONNECTIONS)
+    if len(own) > 1:
+        return with_fault("floating-twice", f"{found} at once", Cure(Look(f"{ADMIT_VRRP} {' and '.join(own)}")))
+    if macs and evicted and {*hosts} <= {*answers, *evicted}:
         names = " or ".join(evicted)
-        step = f"disconnect the power of {names}, whose services may take writes that the cluster never gets"
-        problem = Problem(f"{found}, which is no member, and may be the evicted host {names}", step)
-    elif macs and (len(found.holders) > 1 or len(answers) == len(hosts)):
-        step = f"remove {address} from the machine with the MAC {' or '.join(macs)}"
-        problem = Problem(f"{found}, an unknown machine", step)
-    elif not found.holders:
+        cure = Cure(
+            Look(f"disconnect the power of {names}"), ", whose services may take writes that the cluster never gets"
+        )
+        return with_fault("floating-evicted", f"{found}, which is no member, and may be the evicted host {names}", cure)
+    if macs and (len(found.holders) > 1 or len(answers) == len(hosts)):
+        cure = Cure(Look(f"remove {address} from the machine with the MAC {' or '.join(macs)}"))
+        return with_fault("floating-stranger", f"{found}, an unknown machine", cure)
+    if not found.holders:
         reasons = dict.fromkeys(hosts, "not asked") | dict.fromkeys(answers, "not installed")
         reasons |= {name: ", ".join(filter(None, (*one.fault, one.unfit))) or "starting" for name, one in seen.items()}
         why = "; ".join(f"{name}: {reason}" for name, reason in reasons.items())
-        problem = Problem(f"{found} ({why})", "run `pulumi up --refresh`")
-    else:
-        return found
-    return FloatingStatus(cluster, address, found.holders, problem)
+        return with_fault("floating-nowhere", f"{found} ({why})", Cure("run ", REFRESH))
+    return found

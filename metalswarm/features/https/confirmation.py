@@ -19,7 +19,7 @@ from metalswarm.features.https.program.routes import (
     RouteFault,
     declared_ports,
 )
-from metalswarm.features.https.status import Routes, route_problem
+from metalswarm.features.https.status import Routes, as_problem, route_problem
 from metalswarm.model.labels import CERTIFICATES, DOMAIN
 from metalswarm.model.service import Service
 from metalswarm.wait import Pending, wait_until
@@ -77,7 +77,9 @@ class Confirmation:
             what = f"{self._cluster.name}: no proxy answers, so nothing serves {', '.join(sorted(self._labels))}"
             return {PROXY_SERVICE: Problem(what, CHECK_PROXIES)}
         return {
-            fault.service: self._explain(fault) if is_failure(routes, fault, ()) else routes.problem_of(fault)
+            fault.service: self._explain(fault)
+            if is_failure(routes, fault, ())
+            else as_problem(routes.problem_of(fault))
             for fault in reversed(routes.faults())
         }
 
@@ -177,7 +179,7 @@ class Confirmation:
 
 def _warn_of(routes: Routes, warn: Callable[[str], None]) -> None:
     for problem in routes.unknown():
-        warn(f"{problem.what}\n  next: {problem.next_step}")
+        warn(f"{problem.text}\n  next: {problem.cure}")
     for warning in routes.warnings():
         warn(warning)
 

@@ -39,8 +39,8 @@ def refuse_relayed_ranges(ctx: Context, cluster: str, root: Path) -> None:
     }
     if problems := [*relayed_ranges(spec.https, services, partial(read_gateways, ctx, spec))]:
         raise PlanRefused(
-            f"the Docker stacks of {spec.name} cannot be deployed:\n  " + "\n  ".join(one.what for one in problems),
-            next_step="\n    ".join(one.next_step for one in problems),
+            f"the Docker stacks of {spec.name} cannot be deployed:\n  " + "\n  ".join(one.text for one in problems),
+            next_step="\n    ".join(one.next_step() for one in problems),
         )
 
 
@@ -102,7 +102,7 @@ def provide_certificates(ctx: Context, cluster: str, *, warn: Callable[[str], No
     for line in status.lines():
         ctx.run.progress(line)
     for problem in (*status.problems(), *exposed_keys(ctx, spec)):
-        warn(f"{problem.what}\n  next: {problem.next_step}")
+        warn(f"{problem.text}\n  next: {problem.cure}")
 
 
 def encode_pairs(pairs: Iterable[KeyPair]) -> str:

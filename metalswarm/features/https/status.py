@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
 
-from metalswarm.advice import Problem, on_host
+from metalswarm.advice import TEST_CONNECTIONS, Problem
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError
 from metalswarm.features.https.containers import general_cure
@@ -25,12 +25,14 @@ from metalswarm.features.https.spec import NAME
 from metalswarm.features.https.trusted_ranges import relayed_ranges
 from metalswarm.features.status import ClusterView, FeatureStatus
 from metalswarm.masking import masked_output
+from metalswarm.model.finding import REFRESH, UPDATE, Cure, Finding, Look, Run
 from metalswarm.settings.spec import ClusterSpec
 from metalswarm.swarm.managers import ReachableManagers
 
 # Traefik notices a new or stopped task within a second or two.
 _RECHECK_SECONDS = 3.0
-_CHECK_NETWORK = "run `metalswarm doctor`, which tests the connections between the hosts"
+_CHECK_NETWORK = Cure(TEST_CONNECTIONS, " between the hosts")
+_RETRIES = ". The cluster also retries by itself"
 
 
 @dataclass(frozen=True)
@@ -45,25 +47,31 @@ class DomainStatus:
     host: str
     lagging: tuple[str, ...]
 
-    def problem(self, cluster: str) -> Problem | None:
+    def problem(self, cluster: str) -> Finding | None:
         report, domain = self.report, self.report.domain
+        subject = f"domain {domain}"
         if report.fault and report.is_own:
-            step = f"replace its file and key in `clusters.{cluster}.https.certificates`, and run `pulumi up`"
-            return Problem(f"{cluster}: {report.fault}", step)
+            cure = Cure(t"replace its file and key in `clusters.{cluster}.https.certificates`, and run {UPDATE}")
+            return Finding.fault("own-certificate", subject, f"{cluster}: {report.fault}", cure)
         if report.fault or not report.expires:
-            word = f'"{domain}"' if "*" in domain else domain
-            renew = on_host(self.host, f"{COMMAND.installed} renew {word}")
-            step = f"when {domain} leads to port 80 of the managers, run {renew}. The cluster also retries by itself"
-            if report.by_dns:
-                step = (
-                    f"when the DNS provider publishes records for {domain}, run {renew}. If the fault is in "
-                    f"`clusters.{cluster}.https.dns` or its secret, correct it and run `pulumi up` instead"
-                )
-            return Problem(f"{cluster}: {report.fault or f'{domain} has no certificate yet'}", step)
+            text = f"{cluster}: {report.fault or f'{domain} has no certificate yet'}"
+            return Finding.fault("certificate-order", subject, text, self._renewal(cluster))
         if self.lagging:
-            what = f"{cluster}: the current certificate for {domain} is not served by {', '.join(self.lagging)}"
-            return Problem(what, read_log(self.lagging[0]))
+            text = f"{cluster}: the current certificate for {domain} is not served by {', '.join(self.lagging)}"
+            return Finding.fault("certificate-not-served", subject, text, Cure.from_text(read_log(self.lagging[0])))
         return None
+
+    def _renewal(self, cluster: str) -> Cure:
+        domain = self.report.domain
+        word = f'"{domain}"' if "*" in domain else domain
+        renew = Run.on_host(self.host, f"{COMMAND.installed} renew {word}")
+        if self.report.by_dns:
+            return Cure(
+                t"when the DNS provider publishes records for {domain}, run {renew}",
+                remark=t". If the fault is in `clusters.{cluster}.https.dns` or its secret, correct it and run "
+                t"{UPDATE} instead",
+            )
+        return Cure(t"when {domain} leads to port 80 of the managers, run {renew}", remark=_RETRIES)
 
 
 @dataclass(frozen=True)
@@ -90,21 +98,21 @@ class Routes:
     def are_sound(self) -> bool:
         return bool(self.reports()) and not self.faults()
 
-    def problems(self) -> list[Problem]:
+    def problems(self) -> list[Finding]:
         return [*map(self.problem_of, self.faults()), *self.unknown()]
 
-    def problem_of(self, fault: RouteFault) -> Problem:
-        problem, hosts = route_problem(fault, fault.service), self.hosts_with(fault)
+    def problem_of(self, fault: RouteFault) -> Finding:
+        finding, hosts = route_finding(fault, fault.service), self.hosts_with(fault)
         if len(hosts) == len(self.reports()):
-            return Problem(f"{self.cluster}: {problem.what}", problem.next_step)
-        return Problem(f"{self.cluster}: on {', '.join(hosts)}, {problem.what}", _CHECK_NETWORK)
+            return replace(finding, text=f"{self.cluster}: {finding.text}")
+        return replace(finding, text=f"{self.cluster}: on {', '.join(hosts)}, {finding.text}", cure=_CHECK_NETWORK)
 
-    def unknown(self) -> Iterator[Problem]:
+    def unknown(self) -> Iterator[Finding]:
         """Yield the managers that gave no answer."""
         for host, why in self.answers.items():
             if isinstance(why, str):
                 what = f"{self.cluster}: the routes of the proxy on {host} are unknown: {why}"
-                yield Problem(what, "run `pulumi up --refresh`")
+                yield Finding.fault("routes-unknown", f"host {host}", what, Cure("run ", REFRESH))
 
     def warnings(self) -> list[str]:
         services = {domain: name for report in self.reports().values() for domain, name in report.uncertified.items()}
@@ -119,15 +127,24 @@ class Routes:
         return dict(sorted(answer for report in self.reports().values() for answer in report.answers.items()))
 
 
-def route_problem(fault: RouteFault, service: str) -> Problem:
+def route_finding(fault: RouteFault, service: str) -> Finding:
     """Return a fault with the cure for that service."""
-    cures = {
-        REJECTED: f"correct the Traefik labels of {service}",
-        CLOSED: general_cure(service, fault.port),
-        PARTLY_CLOSED: _CHECK_NETWORK,
-    }
-    cure = cures.get(fault.kind, f"make {service} speak plain HTTP on the port in its labels, or correct that port")
-    return Problem(f"{fault.text}: {masked_output(fault.reason)}" if fault.reason else fault.text, cure)
+    plain = Look(f"make {service} speak plain HTTP on the port in its labels, or correct that port")
+    code, cure = {
+        REJECTED: ("route-rejected", Cure(Look(f"correct the Traefik labels of {service}"))),
+        CLOSED: ("route-closed", Cure(Look(general_cure(service, fault.port)))),
+        PARTLY_CLOSED: ("route-partly-closed", _CHECK_NETWORK),
+    }.get(fault.kind, ("route-protocol", Cure(plain)))
+    text = f"{fault.text}: {masked_output(fault.reason)}" if fault.reason else fault.text
+    return Finding.fault(code, f"service {service}", text, cure)
+
+
+def route_problem(fault: RouteFault, service: str) -> Problem:
+    return as_problem(route_finding(fault, service))
+
+
+def as_problem(finding: Finding) -> Problem:
+    return Problem(finding.text, finding.next_step())
 
 
 @dataclass(frozen=True)
@@ -146,7 +163,7 @@ class HttpsStatus(FeatureStatus):
     answers: Mapping[str, list[DomainReport] | str]
     proxies: Mapping[str, RouteReport | str] = field(default_factory=dict)
     wants_api: bool = False
-    leaks: Sequence[Problem] = ()
+    leaks: Sequence[Finding] = ()
 
     @property
     def routes(self) -> Routes:
@@ -168,25 +185,27 @@ class HttpsStatus(FeatureStatus):
             lagging = (name for name, report in reports.items() if report.is_stale or report.expires != newest.expires)
             yield DomainStatus(newest, host, tuple(lagging))
 
-    def problems(self) -> list[Problem]:
+    def problems(self) -> list[Finding]:
         if not self.answers:
             what = f"{self.cluster}: the HTTPS certificates are unknown, because no manager could be asked"
-            return [Problem(what, "run `metalswarm doctor`, which tests the connections")]
-        unknown = [
-            Problem(f"{self.cluster}: the HTTPS certificates of {host} are unknown: {why}", "run `pulumi up --refresh`")
-            for host, why in self.answers.items()
-            if isinstance(why, str)
-        ]
+            return [Finding.fault("certificates-unknown", f"cluster {self.cluster}", what, TEST_CONNECTIONS)]
         certificates = filter(None, (domain.problem(self.cluster) for domain in self.domains()))
-        return [*self.routes.problems(), *self._published_api(), *certificates, *self.leaks, *unknown]
+        return [*self.routes.problems(), *self._published_api(), *certificates, *self.leaks, *self._unknown()]
 
-    def _published_api(self) -> Iterator[Problem]:
+    def _unknown(self) -> Iterator[Finding]:
+        for host, why in self.answers.items():
+            if isinstance(why, str):
+                what = f"{self.cluster}: the HTTPS certificates of {host} are unknown: {why}"
+                yield Finding.fault("certificates-unknown", f"host {host}", what, Cure("run ", REFRESH))
+
+    def _published_api(self) -> Iterator[Finding]:
         routers = {router for report in self.routes.reports().values() for router in report.api_routers}
         for router in () if self.wants_api else sorted(routers):
             what = (
                 f"{self.cluster}: the router {router} publishes Traefik's API, which shows all routes and credentials"
             )
-            yield Problem(what, f"remove the labels `traefik.http.routers.{router}.*` from their service")
+            cure = Cure(Look(f"remove the labels `traefik.http.routers.{router}.*` from their service"))
+            yield Finding.fault("api-published", f"router {router}", what, cure)
 
     def lines(self) -> list[str]:
         good = (domain.report for domain in self.domains() if not domain.problem(self.cluster))
@@ -213,7 +232,7 @@ class HttpsStatus(FeatureStatus):
             domain.report.domain: {"expires": domain.report.expires or None, "good": not domain.problem(self.cluster)}
             for domain in self.domains()
         }
-        routes = {"answers": self.routes.statuses(), "faults": [problem.what for problem in self.routes.problems()]}
+        routes = {"answers": self.routes.statuses(), "faults": [problem.text for problem in self.routes.problems()]}
         return {"cluster": self.cluster, "domains": domains, "routes": routes, "good": not self.problems()}
 
 
@@ -228,7 +247,7 @@ def observe(ctx: Context, view: ClusterView) -> HttpsStatus | None:
         proxies = ask_proxies(ctx, cluster)
     wants_api = any(option.lower().startswith("--api") for option in cluster.https.options)
     ranges = relayed_ranges(cluster.https, _running_labels(ctx, cluster), partial(read_gateways, ctx, cluster))
-    leaks = [*(replace(one, what=f"{cluster.name}: {one.what}") for one in ranges), *exposed_keys(ctx, cluster)]
+    leaks = [*(replace(one, text=f"{cluster.name}: {one.text}") for one in ranges), *exposed_keys(ctx, cluster)]
     return HttpsStatus(cluster.name, ask_managers(ctx, cluster), proxies, wants_api, leaks)
 
 
@@ -240,7 +259,8 @@ def _running_labels(ctx: Context, cluster: ClusterSpec) -> dict[str, Mapping[str
     return {}
 
 
-def exposed_keys(ctx: Context, cluster: ClusterSpec) -> list[Problem]:
-    revoke = on_host(cluster.managers[0], f"{COMMAND.installed} revoke")
-    step = f"when that cause has ended, run {revoke}. The cluster also retries by itself"
-    return [Problem(f"{cluster.name}: {line}", step) for line in ask_exposed(ctx, cluster)]
+def exposed_keys(ctx: Context, cluster: ClusterSpec) -> list[Finding]:
+    revoke = Run.on_host(cluster.managers[0], f"{COMMAND.installed} revoke")
+    cure = Cure("when that cause has ended, run ", revoke, remark=_RETRIES)
+    texts = (f"{cluster.name}: {line}" for line in ask_exposed(ctx, cluster))
+    return [Finding.fault("key-exposed", f"cluster {cluster.name}", text, cure) for text in texts]

@@ -8,10 +8,10 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from ipaddress import IPv4Interface, IPv4Network, ip_interface
 from typing import Any
 
-from metalswarm.advice import Problem
 from metalswarm.compose.checked import CheckedCluster, CheckedService
 from metalswarm.compose.services.traefik_labels import Definition, definitions_in
 from metalswarm.compose.syntax.names import HTTPS
+from metalswarm.model.finding import Cure, Finding, Look
 from metalswarm.settings.checking.networks import bridges, parse_address
 from metalswarm.settings.sections.https import HttpsSpec
 
@@ -35,7 +35,7 @@ def check_trusted_ranges(checked: CheckedCluster, https: HttpsSpec, routed: Sequ
 
 def relayed_ranges(
     https: HttpsSpec, services: Mapping[str, Mapping[str, Any]], read_gateways: Callable[[], Sequence[IPv4Interface]]
-) -> Iterator[Problem]:
+) -> Iterator[Finding]:
     """Compare the ranges with the gateways that the managers have. Without any range, these are not read.
 
     :param services: the labels of each routed service.
@@ -46,7 +46,8 @@ def relayed_ranges(
     gateways = read_gateways() if places else ()
     for place, ranges in places:
         for text, what, allowed in _too_wide(ranges, gateways):
-            yield Problem(f"{text} in {place} trusts {what}", f"remove {text} from {place}, and write {allowed}")
+            cure = Cure(Look(f"remove {text} from {place}, and write {allowed}"))
+            yield Finding.fault("range-too-wide", place, f"{text} in {place} trusts {what}", cure)
 
 
 def _expected_gateways(checked: CheckedCluster) -> list[IPv4Interface]:

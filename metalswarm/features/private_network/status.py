@@ -5,11 +5,11 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from metalswarm.advice import Problem
 from metalswarm.context import Context
 from metalswarm.features.private_network.reach import admit_tunnel, describe_unreached, probe_from
 from metalswarm.features.private_network.spec import NAME
 from metalswarm.features.status import ClusterView, FeatureStatus
+from metalswarm.model.finding import Cure, Finding
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.spec import ClusterSpec
 
@@ -36,9 +36,13 @@ class MeshStatus(FeatureStatus):
     def subject(self) -> str:
         return f"the private network of {self.cluster.name}"
 
-    def problems(self) -> list[Problem]:
-        found = (describe_unreached(self.cluster, host, others, self.admit) for host, others in _by_host(self.broken))
-        return [Problem(f"{self.cluster.name}: {one.seen}", one.next_step) for one in found]
+    def problems(self) -> list[Finding]:
+        return [self._unreached(host, others) for host, others in _by_host(self.broken)]
+
+    def _unreached(self, host: str, others: list[str]) -> Finding:
+        gap = describe_unreached(self.cluster, host, others, self.admit)
+        text = f"{self.cluster.name}: {gap.seen}"
+        return Finding.fault("private-network", f"host {host}", text, Cure.from_text(gap.next_step))
 
     def lines(self) -> list[str]:
         connects = f"{self.cluster.name}: the private network connects {self.asked} of {len(self.addresses)} hosts"

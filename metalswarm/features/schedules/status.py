@@ -3,7 +3,6 @@
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from metalswarm.advice import Problem, on_host
 from metalswarm.cluster.scheduled_job import Job
 from metalswarm.cluster.verdict import describe_differences
 from metalswarm.context import Context
@@ -12,6 +11,7 @@ from metalswarm.features.schedules.plan import FEATURE, PROGRAM
 from metalswarm.features.status import ClusterView, FeatureStatus
 from metalswarm.features.timers.host import check_timers
 from metalswarm.host.installation import observe_program
+from metalswarm.model.finding import REFRESH, STATUS, Cure, Finding, Run
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.managers import open_manager
 from metalswarm.swarm.supervision.scheduled import read_jobs
@@ -64,22 +64,23 @@ class ClusterJobs(FeatureStatus):
     cluster: str
     manager: str
     jobs: tuple[JobStatus, ...]
-    faults: tuple[Problem, ...] = ()
+    faults: tuple[Finding, ...] = ()
 
     @property
     def subject(self) -> str:
         return f"the scheduled jobs of {self.cluster}"
 
-    def problems(self) -> list[Problem]:
+    def problems(self) -> list[Finding]:
         return [*self.faults, *(self._problem(job) for job in self.jobs if job.fault)]
 
-    def _problem(self, job: JobStatus) -> Problem:
-        again = on_host(self.manager, f"docker service scale --detach {job.service}=1")
-        return Problem(
-            f"job {job.service} in {self.cluster}: {job.fault}",
-            f"correct the cause, then run {again}, which starts a run. "
-            f"`metalswarm logs {job.service}` shows the output of the last one",
+    def _problem(self, job: JobStatus) -> Finding:
+        again = Run.on_host(self.manager, f"docker service scale --detach {job.service}=1")
+        cure = Cure(
+            t"correct the cause, then run {again}, which starts a run",
+            remark=t". {Run('metalswarm logs', job.service)} shows the output of the last one",
         )
+        subject = f"job {job.service} in {self.cluster}"
+        return Finding.fault("job-failed", subject, f"{subject}: {job.fault}", cure)
 
     def lines(self) -> list[str]:
         return [f"{self.cluster}: job {job.service} {job.summary}" for job in self.jobs]
@@ -98,12 +99,14 @@ def observe(ctx: Context, view: ClusterView) -> ClusterJobs | None:
             jobs, now, manager = read_jobs(api), int(read_clock(api).timestamp()), api.host
     except (ClusterError, HostError) as error:
         what = f"the scheduled jobs of {cluster.name} were not checked: {error.brief}"
-        return ClusterJobs(cluster.name, "", (), (Problem(what, "run `metalswarm status` again"),))
+        unknown = Finding.fault("jobs-unknown", f"cluster {cluster.name}", what, Cure(t"run {STATUS} again"))
+        return ClusterJobs(cluster.name, "", (), (unknown,))
     statuses = tuple(JobStatus.of(job, now) for job in sorted(jobs, key=lambda job: job.name))
     return ClusterJobs(cluster.name, manager, statuses, check_timers(ctx, cluster.managers, PROGRAM, _check_timer))
 
 
-def _check_timer(ssh: Ssh) -> Problem | None:
+def _check_timer(ssh: Ssh) -> Finding | None:
     if differences := FEATURE.plan(True, observe_program(ssh, PROGRAM)).differences:
-        return Problem(f"{ssh.access.host}: {describe_differences(differences)}", "run `pulumi up --refresh`")
+        text = f"{ssh.access.host}: {describe_differences(differences)}"
+        return Finding.fault("timer-differs", f"host {ssh.access.host}", text, Cure("run ", REFRESH))
     return None

@@ -1,8 +1,9 @@
 """A timer and its program on a host."""
 
 from collections.abc import Callable, Iterable
+from typing import Any
 
-from metalswarm.advice import Problem, on_host
+from metalswarm.advice import TEST_CONNECTIONS, Problem
 from metalswarm.context import Context
 from metalswarm.errors import HostError
 from metalswarm.features.demotion import postpone_until_demotion
@@ -11,6 +12,7 @@ from metalswarm.host.connection import connect_quietly
 from metalswarm.host.installation import observe_program
 from metalswarm.host.program import HostProgram
 from metalswarm.host.service import observe_unit
+from metalswarm.model.finding import Cure, Finding, Run
 from metalswarm.parallel import in_parallel
 from metalswarm.ssh.session import Ssh
 from metalswarm.volumes.stock.copies import off_limits
@@ -36,24 +38,25 @@ class TimerOnHost[Spec](ProgramOnHost[Spec]):
 
 
 def check_timers(
-    ctx: Context, hosts: Iterable[str], program: HostProgram, check: Callable[[Ssh], Problem | None]
-) -> tuple[Problem, ...]:
+    ctx: Context, hosts: Iterable[str], program: HostProgram, check: Callable[[Ssh], Finding | Problem | None]
+) -> tuple[Any, ...]:
     """Return what `check` finds on each host, or else a crash of the program. Hosts on hold are not asked."""
     unit = program.running[0].removesuffix(".timer")
 
-    def ask(host: str) -> Problem | None:
+    def ask(host: str) -> Finding | Problem | None:
         try:
             ssh = connect_quietly(ctx, host)
             return check(ssh) or _crash(ssh, unit)
         except HostError as error:
             what = f"{host}: {unit} was not checked: {error.brief}"
-            return Problem(what, "run `metalswarm doctor`, which tests the connections")
+            return Finding.fault("timer-unknown", f"host {host}", what, TEST_CONNECTIONS)
 
     return tuple(filter(None, in_parallel(ask, (host for host in hosts if not off_limits(ctx, host))).values()))
 
 
-def _crash(ssh: Ssh, unit: str) -> Problem | None:
+def _crash(ssh: Ssh, unit: str) -> Finding | None:
     if observe_unit(ssh, f"{unit}.service").active != "failed":
         return None
-    log = on_host(ssh.access.host, f"journalctl -n 30 -u {unit}")
-    return Problem(f"{ssh.access.host}: {unit}.service has failed", f"correct the cause, which {log} shows")
+    host = ssh.access.host
+    cure = Cure(t"correct the cause, which {Run.on_host(host, f'journalctl -n 30 -u {unit}')} shows")
+    return Finding.fault("timer-failed", f"host {host}", f"{host}: {unit}.service has failed", cure)

@@ -5,10 +5,11 @@ from dataclasses import asdict, dataclass, replace
 from enum import StrEnum
 from typing import Any
 
-from metalswarm.advice import UP, Problem
+from metalswarm.advice import UP
 from metalswarm.compose.services.volumes import Consumer
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
+from metalswarm.model.finding import Cure, Finding, Look, Run
 from metalswarm.settings.spec import ClusterSpec
 from metalswarm.volumes.decisions.doubts import Doubt, refusal
 from metalswarm.volumes.inspecting.review import Review, review
@@ -78,16 +79,21 @@ class VolumeStatus:
     backup: BackupStatus | None = None
     consumers: tuple[Consumer, ...] = ()
 
-    def problems(self) -> Iterator[Problem]:
+    def problems(self) -> Iterator[Finding]:
+        subject = f"volume {self.name} in {self.cluster}"
         if self.fault:
-            yield Problem(f"volume {self.name} in {self.cluster}: {self.fault}", self.next_step)
+            code = f"volume-{self.state.name.lower().replace('_', '-')}"
+            yield Finding.fault(code, subject, f"{subject}: {self.fault}", Cure.from_text(self.next_step))
         # Only a restore or a consent lets the backups of a missing volume go on.
         if self.backup and self.backup.fault and not (self.fault and self.state is VolumeState.MISSING):
-            what = ": ".join(filter(None, (self.backup.fault, self.backup.error)))
-            step = f"run `metalswarm volume backup {self.name}`, which names the cause if it fails"
-            if self.state is VolumeState.UNKNOWN:
-                step = f"bring {self.home} back into service. If it is dead, run `metalswarm heal {self.home}`"
-            yield Problem(f"volume {self.name} in {self.cluster}: {what}", self.backup.next_step or step)
+            text = ": ".join(filter(None, (subject, self.backup.fault, self.backup.error)))
+            yield Finding.fault("backup-fails", subject, text, Cure.from_text(self.backup.next_step) or self._backup())
+
+    def _backup(self) -> Cure:
+        if self.state is VolumeState.UNKNOWN:
+            heal = Run("metalswarm heal", self.home)
+            return Cure(Look(f"bring {self.home} back into service"), remark=t". If it is dead, run {heal}")
+        return Cure(t"run {Run('metalswarm volume backup', self.name)}, which names the cause if it fails")
 
     def to_dict(self) -> dict[str, Any]:
         return {

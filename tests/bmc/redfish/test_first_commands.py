@@ -17,6 +17,7 @@ from metalswarm.bmc.limits import SessionLimits
 from metalswarm.cli.discover import app
 from metalswarm.commands.discover import inspect
 from metalswarm.commands.discover.scan import sweep
+from metalswarm.commands.doctor.codes import in_one_line
 from metalswarm.commands.doctor.examine import observe_bmc
 from metalswarm.netboot import boot_host
 from metalswarm.project.setup.bmcs import check_bmcs
@@ -155,7 +156,7 @@ def test_doctor_reads_the_event_log_after_a_forbidden_part(make_pool, redfish, a
     responder.fault({"match": {"path": "/Storage"}, **NO_LICENSE})
     hardware = examine(make_pool(), at(responder)).hardware
     assert (hardware.health, hardware.parts[0].name, hardware.events[0].text) == ("critical", "DIMM 1", "ECC error")
-    assert "Storage: it needs a license" in hardware.trouble.what
+    assert "Storage: it needs a license" in in_one_line(hardware.trouble)
 
 
 def test_doctor_logs_in_with_the_driver_of_the_inventory(make_pool, ipmi):

@@ -6,6 +6,7 @@ import pytest
 
 from lab.redfish.resources import SystemSpec, documents
 from metalswarm.bmc.interface import Event, Health, Part
+from metalswarm.commands.doctor.codes import in_one_line
 from metalswarm.commands.doctor.examine import _observe_hardware
 from metalswarm.commands.doctor.hardware import hardware_check
 from metalswarm.wait import Run
@@ -205,11 +206,11 @@ def test_a_broken_resource_is_named_and_hides_neither_other_parts_nor_the_log(se
     responder.fault({"match": {"path": "Storage"}, "action": "answer", "status": status})
     seen = doctor(responder)
     assert (seen.parts, len(seen.events), responder.asked("GET", "Storage")) == ((Part("DIMM", Health.WARNING),), 1, 1)
-    assert f"does not return {SYSTEM}/Storage" in seen.trouble.what
+    assert f"does not return {SYSTEM}/Storage" in in_one_line(seen.trouble)
     memory["Members"].clear()
     check = hardware_check(doctor(responder))
     assert (check.state, check.good) == ("ok", None)
-    assert check.detail == f"some parts could not be read: {seen.trouble.what}"
+    assert check.detail == f"some parts could not be read: {in_one_line(seen.trouble)}"
 
 
 @pytest.mark.parametrize("order", [1, -1], ids=["oldest first", "newest first"])

@@ -11,8 +11,9 @@ from metalswarm import context as context_module
 from metalswarm.cli import doctor
 from metalswarm.cluster.verdict import Check
 from metalswarm.commands.doctor import examine as room
-from metalswarm.commands.doctor.report import CHECKS, Examination, Finding, Report
+from metalswarm.commands.doctor.report import CHECKS, Examination, Report
 from metalswarm.errors import SettingsError
+from metalswarm.model.finding import Cure, Finding
 from metalswarm.project import stack
 from metalswarm.settings.sections.docker import DockerSpec
 from metalswarm.settings.sections.limits import Deadlines, Limits
@@ -23,7 +24,7 @@ WELL = dict.fromkeys(CHECKS, Check("-")) | {
     "bmc": Check("ipmi", True),
     "ssh": Check("untouched", None, "on hold: [RMA]"),
 }
-OPEN = Finding("suites", "cipher-0", "it accepts cipher suite 0", "switch it off [on its channel]")
+OPEN = Finding.fault("cipher-0", "host n2", "it accepts cipher suite 0", Cure("switch it off [on its channel]"))
 
 
 @pytest.fixture

@@ -9,7 +9,6 @@ import pytest
 from typer.testing import CliRunner
 
 from metalswarm import context as context_module
-from metalswarm.advice import Problem
 from metalswarm.cli import status
 from metalswarm.cluster.statement import Statement
 from metalswarm.cluster.verdict import Check
@@ -19,13 +18,14 @@ from metalswarm.commands.status.last_update import DeployedService
 from metalswarm.commands.status.report import FleetStatus
 from metalswarm.commands.status.stacks import ServiceStatus, StackStatus
 from metalswarm.errors import InputError
+from metalswarm.model.finding import Cure, Finding
 from metalswarm.model.replicas import Health
 from metalswarm.project import stack
 from metalswarm.settings.data_folder import DataFolder
 from metalswarm.settings.sections.limits import Limits
 from metalswarm.settings.validate import natural
 from metalswarm.swarm.health.checkup import Checkup
-from metalswarm.swarm.supervision.advice import SwarmServices, advise
+from metalswarm.swarm.supervision.advice import SwarmServices, find_cure
 from tests.unit.docs.markdown import CHECKOUT, Document
 
 ON, OK, NONE = Check("on", True), Check("ready", True, "debian-12"), Check("-")
@@ -95,7 +95,7 @@ def test_docker_stacks_are_shown_as_in_the_manual(asked) -> None:
     page = Document(CHECKOUT / "docs/operations/daily.md", (CHECKOUT / "docs/operations/daily.md").read_text())
     (sample,) = [block.text for block in page.blocks if block.text.startswith("stack ")]
     error = "No such image: shop:2"
-    web = ServiceStatus("shop_web", 2, 3, f"2 of 3 tasks run: {error}", advise(SwarmServices(), "shop_web", error))
+    web = ServiceStatus("shop_web", 2, 3, f"2 of 3 tasks run: {error}", find_cure(SwarmServices(), "shop_web", error))
     stacks = (
         StackStatus("shop", "blue", (ServiceStatus("shop_db", 1, 1), ServiceStatus("shop_mail", 1, 1), web)),
         StackStatus("wiki", "blue", (ServiceStatus("wiki_web", 1, 1, by_hand="changed"),)),
@@ -134,7 +134,9 @@ def test_the_reason_of_a_hold_is_shown_and_is_no_error(asked) -> None:
 
 
 def test_what_is_not_as_wanted_is_said_below_and_by_the_exit_code(asked) -> None:
-    stranger = Problem("swarm blue: n9 (x, down) is not in the configuration", "remove node x")
+    stranger = Finding.fault(
+        "unknown-node", "node x", "swarm blue: n9 (x, down) is not in the configuration", Cure("remove node x")
+    )
     asked(FleetStatus({"n1": N1, "n2": BAD}, (stranger,)))
     done = CliRunner().invoke(status.app, [])
     assert done.exit_code == 1

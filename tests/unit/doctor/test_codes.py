@@ -5,16 +5,17 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm.commands.doctor import findings as codes
-from metalswarm.commands.doctor.findings import CODES, check_codes
+from metalswarm.commands.doctor import codes
+from metalswarm.commands.doctor.codes import CODES, check_codes
 from metalswarm.errors import SettingsError
 
 
 def test_every_code_of_a_finding_is_known() -> None:
     source = "".join(path.read_text(encoding="utf-8") for path in Path(codes.__file__).parent.glob("*.py"))
-    written = set(re.findall(r'Finding\(\s*"[^"]+",\s*"([^"]+)"', source))
-    assert len(written) > 10
-    assert written <= CODES
+    written = set(re.findall(r'(?:Finding\.\w+|from_error|_unmet)\(\s*"([^"]+)"', source))
+    written |= set(re.findall(r'^ {8}"([a-z]+-[a-z-]+|overlay)": ', source, re.MULTILINE))
+    assert len(written) > 25
+    assert written <= CODES.keys()
 
 
 def test_a_code_that_no_finding_has_is_refused_with_those_that_there_are() -> None:

@@ -6,8 +6,8 @@ import pytest
 
 from metalswarm.commands.doctor import exposure
 from metalswarm.commands.doctor.exposure import judge_exposure
-from metalswarm.commands.doctor.findings import CODES, judge
-from metalswarm.commands.doctor.report import HostState, Machine, SshStatus, Trouble
+from metalswarm.commands.doctor.findings import judge
+from metalswarm.commands.doctor.report import HostState, Machine, SshStatus
 from metalswarm.host.firewall import Filter
 from tests.unit.small_fleet import document, small_fleet
 
@@ -19,12 +19,10 @@ from tests.unit.small_fleet import document, small_fleet
 )  # fmt: skip
 def test_only_a_cluster_port_on_a_public_address_is_a_warning(address, bound, warns):
     seen = Filter(sockets=[("4789/udp", bound), ("22/tcp", "*")], addresses=["10.0.0.1", address])
-    exposed = judge_exposure(seen, ["2377/tcp", "4789/udp"])
-    found = judge(
-        Machine("n1", "10.0.0.1"), HostState(ssh=SshStatus(warnings={"ports-public": exposed} if exposed else {}))
-    )
+    exposed = judge_exposure("n1", seen, ["2377/tcp", "4789/udp"])
+    found = judge(Machine("n1", "10.0.0.1"), HostState(ssh=SshStatus(findings=(exposed,) if exposed else ())))
     warning = f"cluster ports listen on a public address: 4789/udp on {address}"
-    assert [one.what for one in found.findings if one.code in CODES] == [warning] * warns
+    assert [(one.code, one.text) for one in found.findings] == [("ports-public", warning)] * warns
     assert found.good
 
 
@@ -36,9 +34,3 @@ def test_the_api_of_consul_counts_as_a_cluster_port(tmp_path, monkeypatch, bound
     assert exposure.find_exposed(small_fleet(tmp_path), ssh) is None, "they are closed by default"
     found = exposure.find_exposed(small_fleet(tmp_path, document() | {"closed_ports": {"enabled": False}}), ssh)
     assert ("8501/tcp on 11.0.0.1" in str(found)) is warns
-
-
-@pytest.mark.parametrize(("code", "is_good"), [("revoked-keys", False), ("other-keys", True)])
-def test_a_revoked_key_that_still_opens_a_host_fails_the_examination(code, is_good):
-    seen = SshStatus(warnings={code: Trouble("leaver", "run `pulumi up --refresh`")})
-    assert judge(Machine("n1", "10.0.0.1"), HostState(ssh=seen)).good == is_good

@@ -2,9 +2,10 @@
 
 from metalswarm.bmc.interface import Health, Versions
 from metalswarm.cluster.verdict import Check
-from metalswarm.commands.doctor.findings import CODES, judge
+from metalswarm.commands.doctor.findings import judge
 from metalswarm.commands.doctor.hardware import version_findings
-from metalswarm.commands.doctor.report import BmcStatus, HardwareStatus, HostState, Machine, Trouble
+from metalswarm.commands.doctor.report import BmcStatus, HardwareStatus, HostState, Machine
+from metalswarm.errors import MetalError
 
 N1 = Machine("n1", "10.77.1.11", "10.9.1.11")
 
@@ -14,7 +15,7 @@ def server(bios: str, model: str = "Acme R1", protocol: str = "redfish") -> BmcS
 
 
 def named(**servers: BmcStatus | None) -> dict[str, str]:
-    return {host: finding.what for host, finding in version_findings(servers)}
+    return {host: finding.text for host, finding in version_findings(servers)}
 
 
 def test_the_server_with_the_rare_version_is_named() -> None:
@@ -33,13 +34,15 @@ def test_only_known_versions_of_one_model_and_protocol_are_compared() -> None:
 
 
 def test_unreadable_sensors_are_shown_and_are_no_finding() -> None:
-    found = judge(N1, HostState(BmcStatus(hardware=HardwareStatus(trouble=Trouble("no answer"))), ssh_skipped="is off"))
+    found = judge(
+        N1, HostState(BmcStatus(hardware=HardwareStatus(trouble=MetalError("no answer"))), ssh_skipped="is off")
+    )
     assert (found.checks["hardware"], found.findings) == (Check("unknown", None, "no answer"), ())
 
 
 def test_a_bmc_that_names_no_part_is_still_reported() -> None:
-    seen = HardwareStatus(health=Health.CRITICAL, trouble=Trouble("no answer"))
+    seen = HardwareStatus(health=Health.CRITICAL, trouble=MetalError("no answer"))
     (finding,) = judge(N1, HostState(BmcStatus(hardware=seen), ssh_skipped="is off")).findings
-    assert finding.code in CODES
-    assert finding.what.endswith("critical: the BMC names no part. More details could not be read: no answer")
-    assert finding.next_step.startswith("look for the failing part on the web page of the BMC at 10.9.1.11")
+    assert finding.code == "hardware-critical"
+    assert finding.text.endswith("critical: the BMC names no part. More details could not be read: no answer")
+    assert finding.next_step().startswith("look for the failing part on the web page of the BMC at 10.9.1.11")

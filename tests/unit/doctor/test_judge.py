@@ -9,6 +9,7 @@ from metalswarm.advice import not_root
 from metalswarm.bmc.errors import failure
 from metalswarm.bmc.interface import BmcIdentity, BootDevice, BootTarget, Power
 from metalswarm.bmc.ipmi.channel import AuthCapabilities
+from metalswarm.commands.doctor.codes import CODES
 from metalswarm.commands.doctor.findings import judge
 from metalswarm.commands.doctor.report import (
     CHECKS,
@@ -19,10 +20,11 @@ from metalswarm.commands.doctor.report import (
     Machine,
     Report,
     SshStatus,
-    Trouble,
 )
-from metalswarm.errors import BmcFault, HostFault
+from metalswarm.errors import BmcFault, HostError, HostFault, MetalError
 from metalswarm.host.facts import Skew
+from metalswarm.host.packages import LockHolder
+from metalswarm.model.finding import Cure, Finding
 from metalswarm.settings.access import BmcAddress, BmcProtocol
 
 GOLDEN = Path(__file__).parents[2] / "golden" / "doctor"
@@ -32,11 +34,11 @@ ADDRESS = BmcAddress("n1", "10.9.1.11", 623, BmcProtocol.IPMI, "dell")
 DOOR = AuthCapabilities(ipmi2=True, anonymous=False, null_user=False, no_authentication=False, channel_key=False)
 IDENTITY = BmcIdentity("Dell", "0x0100", "4.40")
 NO_OVERRIDE = BootDevice(BootTarget.DEFAULT)
-SSH = SshStatus(0.21, "debian-12", skew=Skew(-0.01, 0.004), lock="", read_only=())
+SSH = SshStatus(0.21, "debian-12", skew=Skew(-0.01, 0.004), read_only=())
 
 
-def refused(fault: BmcFault, what: str, **seen: str) -> Trouble:
-    return Trouble.of(failure(ADDRESS, fault, what, **seen))
+def refused(fault: BmcFault, what: str, **seen: str) -> MetalError:
+    return failure(ADDRESS, fault, what, **seen)
 
 
 def sight(**differs: object) -> BmcStatus:
@@ -54,8 +56,12 @@ def sight(**differs: object) -> BmcStatus:
     return BmcStatus(**well | differs)  # type: ignore[arg-type]
 
 
-def only(trouble: Trouble, **differs: object) -> BmcStatus:
+def only(trouble: MetalError, **differs: object) -> BmcStatus:
     return BmcStatus(logins=(Login(3, trouble=trouble),), **differs)  # type: ignore[arg-type]
+
+
+def fault(code: str, text: str, cure: str) -> tuple[Finding]:
+    return (Finding.fault(code, "host n1", text, Cure(cure)),)
 
 
 WRONG_PASSWORD = refused(
@@ -128,11 +134,16 @@ CASES: dict[str, tuple[Machine, HostState]] = {
     "on-hold": (Machine("n3", "10.77.1.13", "10.9.1.13", untouched="on hold: RMA 4711"), HostState()),
     "host-away": (
         N1,
-        HostState(sight(), SshStatus(trouble=Trouble("does not answer", "check power", HostFault.UNREACHABLE))),
+        HostState(
+            sight(),
+            SshStatus(trouble=HostError("does not answer", next_step="check power", fault=HostFault.UNREACHABLE)),
+        ),
     ),
     "host-key": (
         N1,
-        HostState(sight(), SshStatus(trouble=Trouble("shows another host key", "look", HostFault.HOST_KEY))),
+        HostState(
+            sight(), SshStatus(trouble=HostError("shows another host key", next_step="look", fault=HostFault.HOST_KEY))
+        ),
     ),
     "host-not-well": (
         N1,
@@ -142,10 +153,12 @@ CASES: dict[str, tuple[Machine, HostState]] = {
                 0.2,
                 "debian-12",
                 skew=Skew(61.2, 0.01),
-                lock="pid 812 (apt-get upgrade) holds /var/lib/dpkg/lock-frontend",
+                lock=LockHolder(812, "apt-get upgrade", "/var/lib/dpkg/lock-frontend"),
                 read_only=("/etc", "/var"),
-                mismatch=Trouble(
-                    "another machine answers at this address: serial B, inventory A", "correct the inventory"
+                findings=fault(
+                    "other-machine",
+                    "another machine answers at this address: serial B, inventory A",
+                    "correct the inventory",
                 ),
             ),
         ),
@@ -154,10 +167,13 @@ CASES: dict[str, tuple[Machine, HostState]] = {
         N1,
         HostState(
             sight(),
-            replace(SSH, low_disks=(Trouble("free space on /: 12 MiB; required: at least 1 GiB", "free space"),)),
+            replace(SSH, findings=fault("disk-low", "free space on /: 12 MiB; required: at least 1 GiB", "free space")),
         ),
     ),
-    "not-root": (N1, HostState(sight(), SshStatus(0.2, root=False, root_advice=NO_SUDO))),
+    "not-root": (
+        N1,
+        HostState(sight(), SshStatus(0.2, findings=fault("ssh-not-root", "commands do not run as root", NO_SUDO))),
+    ),
     "redfish": (
         N1,
         HostState(
@@ -175,7 +191,7 @@ def shown(found: Examination) -> str:
         mark = {True: "good", False: "bad", None: "-"}[word.good]
         lines.append(f"{check}: {word.state} ({mark})" + (f" {word.detail}" if word.detail else ""))
     for finding in found.findings:
-        lines += [f"[{finding.check}/{finding.code}] {finding.what}", f"  next: {finding.next_step}"]
+        lines += [f"[{CODES[finding.code].column}/{finding.code}] {finding.text}", f"  next: {finding.cure}"]
     return "\n".join([*lines, f"good: {found.good}"]) + "\n"
 
 
@@ -192,8 +208,8 @@ def test_every_golden_file_has_its_case() -> None:
 def test_whatever_is_bad_has_a_finding_with_a_cure(case: str) -> None:
     found = judge(*CASES[case])
     bad = {check for check in CHECKS if found.checks[check].good is False}
-    assert bad == {finding.check for finding in found.findings}
-    assert all(finding.what and finding.next_step for finding in found.findings)
+    assert bad == {CODES[finding.code].column for finding in found.findings}
+    assert all(finding.text and finding.cure for finding in found.findings)
     assert found.good == (not bad)
 
 

@@ -101,8 +101,8 @@ def test_status_and_a_backup_name_the_cure_for_an_emptied_repository(host: Host,
     (problem,) = backups.problems()
     with pytest.raises(HostError, match="the repository is gone") as failure:
         repositories.back_up(ctx, "n1", [VOLUME])
-    assert "the repository is gone" in problem.what
-    for advice in (problem.next_step, backups.backups[VOLUME].next_step, failure.value.next_step):
+    assert "the repository is gone" in problem.text
+    for advice in (problem.next_step(), backups.backups[VOLUME].next_step, failure.value.next_step):
         assert advice.startswith("run `pulumi up --refresh`, which creates an empty repository")
 
 

@@ -125,7 +125,7 @@ def test_a_restored_volume_does_not_continue_a_backup_that_a_returning_host_took
 def test_the_advice_for_an_overdue_backup_on_a_silent_host_needs_no_command_there():
     backup = BackupStatus(fault="its backup on n1 is overdue")
     (problem,) = VolumeStatus("data", "blue", ("n2",), state=VolumeState.UNKNOWN, home="n2", backup=backup).problems()
-    assert problem.next_step.startswith("bring n2 back")
+    assert problem.next_step().startswith("bring n2 back")
 
 
 def test_the_only_keeper_that_is_not_on_hold_is_not_reinstalled(tmp_path):

@@ -120,7 +120,7 @@ def test_status_counts_the_holders(answers, holders, fault):
     answers = {name: Candidate(address=ADDRESS, **words) for name, words in answers.items()}
     found = count_holders("blue", ADDRESS, ("n1", "n2"), answers)
     assert (found.holders, bool(found.problem)) == (holders, bool(fault))
-    assert not fault or fault in found.problem.what
+    assert not fault or fault in found.problem.text
 
 
 @pytest.mark.parametrize(
@@ -202,5 +202,5 @@ def test_a_port_that_no_possible_holder_serves_is_named_with_the_edit(tmp_path, 
 def test_an_evicted_holder_is_a_fault():
     answers = {"n2": Candidate(address=ADDRESS, other=(MAC,))}
     problem = count_holders("blue", ADDRESS, ("n1", "n2"), answers, evicted=["n1"]).problem
-    assert "may be the evicted host n1" in problem.what
-    assert problem.next_step.startswith("disconnect the power of n1")
+    assert "may be the evicted host n1" in problem.text
+    assert problem.next_step().startswith("disconnect the power of n1")

@@ -10,6 +10,7 @@ from metalswarm.commands.doctor.keys import check_keys
 from metalswarm.errors import MetalError, SettingsError
 from metalswarm.features.ssh_keys.plan import bare_key
 from metalswarm.features.ssh_keys.revoked import describe_skipped, with_revocations
+from metalswarm.model.finding import Severity
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.server.unfinished import Unfinished
 from metalswarm.settings.codec import encode
@@ -99,7 +100,9 @@ def test_a_key_with_two_names_is_refused(stack):
 def test_doctor_does_not_advise_to_list_a_key_that_has_options(stack, machine, monkeypatch, options, cure):
     monkeypatch.setattr("metalswarm.commands.doctor.keys.profile_keys", lambda *_: [LOGIN.split()[1]])
     machine.write(KEYS, f"{LOGIN}\n{options}{PEOPLE['bobby']} laptop\n")
-    advice = check_keys(process.ctx(OWNER), machine)["other-keys"].next_step
+    (other,) = check_keys(process.ctx(OWNER), machine)
+    advice = other.next_step()
+    assert (other.code, other.severity) == ("other-keys", Severity.WARNING)
     assert cure in advice
     assert ("list them under" in advice) is not bool(options)
 
@@ -113,7 +116,9 @@ def test_a_key_is_revoked_in_other_accounts_whose_own_keys_are_named(stack, mach
 
     machine.write(OTHER_ACCOUNT, PEOPLE["bobby"])
     assert OTHER_ACCOUNT in stack.status().cause
-    assert check_keys(process.ctx(OWNER), machine)["revoked-keys"].what.endswith(f"bobby in {OTHER_ACCOUNT}")
+    revoked = check_keys(process.ctx(OWNER), machine)[0]
+    assert (revoked.code, revoked.severity) == ("revoked-keys", Severity.FAULT)
+    assert revoked.text.endswith(f"bobby in {OTHER_ACCOUNT}")
 
 
 def test_an_update_fails_if_the_key_is_back_afterwards(stack, machine, monkeypatch):

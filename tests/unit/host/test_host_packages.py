@@ -69,10 +69,10 @@ def test_rpm_versions_are_ordered_by_rpms_documented_rules() -> None:
 
 def test_the_holder_of_a_lock_is_named() -> None:
     line = "812 /var/lib/dpkg/lock-frontend /usr/bin/python3 /usr/bin/unattended-upgrade \n"
-    assert parse_holder(line) == (
+    assert str(parse_holder(line)) == (
         "pid 812 (/usr/bin/python3 /usr/bin/unattended-upgrade) holds /var/lib/dpkg/lock-frontend"
     )
-    assert parse_holder("7 /var/lib/dpkg/lock \n") == "pid 7 (name unknown) holds /var/lib/dpkg/lock"
+    assert str(parse_holder("7 /var/lib/dpkg/lock \n")) == "pid 7 (name unknown) holds /var/lib/dpkg/lock"
     assert parse_holder("") is None
 
 

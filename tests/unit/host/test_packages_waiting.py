@@ -67,8 +67,7 @@ def test_a_pid_file_counts_while_its_process_lives(tmp_path: Path) -> None:
     lock.write_text(str(os.getpid()))
     holder = lock_holder(host.ssh, [str(lock)])
     assert holder is not None
-    assert holder.startswith(f"pid {os.getpid()} (")
-    assert holder.endswith(f"holds {lock}")
+    assert (holder.pid, holder.path) == (os.getpid(), str(lock))
     for text in ("", "x", "4194999"):
         lock.write_text(text)
         assert lock_holder(host.ssh, [str(lock)]) is None, text

@@ -7,7 +7,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from metalswarm.advice import Problem
 from metalswarm.cli.context import _endpoint
 from metalswarm.cli.status import _print
 from metalswarm.commands.doctor.findings import judge
@@ -19,6 +18,7 @@ from metalswarm.commands.status.report import FleetStatus
 from metalswarm.docker import config
 from metalswarm.docker.spec import EngineStatus
 from metalswarm.errors import ClusterError, MetalError
+from metalswarm.model.finding import Cure, Finding
 from metalswarm.pki.certificates import end_of_certificate
 from metalswarm.pki.expiry import expiries_of
 from metalswarm.settings.spec import EngineRule
@@ -85,7 +85,10 @@ def test_expired_consul_certificates_are_not_taken_for_a_lost_quorum(fleet) -> N
 @pytest.mark.parametrize(("days", "codes"), [(91, []), (89, ["certificate-expiring"]), (-1, ["certificate-expired"])])
 def test_doctor_warns_and_then_fails(fleet, days, codes) -> None:
     expiries = expiries_of(fleet.hosts["n1"], datetime.now(UTC), engine=in_days(300), consul=in_days(days))
-    found = judge(Machine("n1", "127.0.0.1"), HostState(ssh=SshStatus(expiries=expiries)))
+    found = judge(
+        Machine("n1", "127.0.0.1"),
+        HostState(ssh=SshStatus(findings=tuple(each.finding for each in expiries if each.finding))),
+    )
     assert [finding.code for finding in found.findings] == codes
     assert found.good is found.checks["ssh"].good is (days > 0)
 
@@ -128,4 +131,7 @@ def test_pending_fixes_fail_status_after_all_other_faults(fleet, capsys) -> None
     assert "n3, n4: fixes of Docker's packages are pending: runc 1.1.15\n" in capsys.readouterr().out
     assert (found.good, row.good) == (False, True)
     assert found.next_step.startswith("run `pulumi up --refresh`, which installs them")
-    assert replace(found, strangers=(Problem("a stranger", "remove it"),)).next_step == "remove it"
+    assert (
+        replace(found, strangers=(Finding.fault("unknown-node", "node x", "a stranger", Cure("remove it")),)).next_step
+        == "remove it"
+    )

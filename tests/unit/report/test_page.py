@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm.advice import Problem
 from metalswarm.cluster.verdict import Check
 from metalswarm.commands.report.facts import Health, page_of
 from metalswarm.commands.report.page import render_page
+from metalswarm.model.finding import Cure, Finding
 from metalswarm.volumes.inspecting.status import BackupStatus, VolumeStatus
 from tests.unit.report.fleets import NOW, fleet_of_size, page_of_size, status_of, update_of
 
@@ -72,7 +72,14 @@ def test_the_headline_names_the_worst(tmp_path: Path) -> None:
     failed = [replace(log[0], error="no answer"), *log[1:]]
     running = [replace(log[-1], ended=None), *log[:-1]]
     old = replace(
-        found, hosts={**found.hosts, name: replace(found.hosts[name], upkeep=(Problem("it expires", "renew it"),))}
+        found,
+        hosts={
+            **found.hosts,
+            name: replace(
+                found.hosts[name],
+                upkeep=(Finding.fault("certificate-expiring", "host n1", "it expires", Cure("renew it")),),
+            ),
+        },
     )
     pages = {
         "12 servers, all in order": page_of(fleet, found, log, {}, NOW),

@@ -85,7 +85,7 @@ def test_doctor_reports_a_server_that_forbids_forwarding(serving: Serving, tmp_p
         with cluster_of(serving(option), folder) as ctx:
             seen = observe_host(ctx, ctx.fleet.hosts["n1"])
         assert seen.trouble is None, seen.trouble
-        assert (seen.forwarding is not None) is found
+        assert ("no-forwarding" in [finding.code for finding in seen.findings]) is found
 
 
 def test_a_jump_host_that_forbids_forwarding_is_named_at_once(serving: Serving) -> None:

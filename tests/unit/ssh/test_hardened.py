@@ -120,7 +120,7 @@ def test_a_workstation_outside_admins_is_not_told_to_power_cycle_hosts(start, tm
         monkeypatch.setattr(silence, "_local_address", lambda _: "10.77.8.5")
         assert silence.suspect(ctx.fleet, ctx.access("n1"), ["n1"]) is None, "the same rules have admitted it"
         doctor, status = observe_host(ctx, ctx.fleet.hosts["n1"], timeout=1), observe_fleet(ctx)
-    for advice in (doctor.trouble.next_step, choose_next_step(status)):
+    for advice in (doctor.trouble.next_step, str(choose_next_step(status))):
         assert advice.startswith("check `firewall.admins`: it has 10.77.9.0/24, and this workstation has 10.77.8.5")
         assert "nft delete table inet metalswarm" in advice
         assert "cycle" not in advice

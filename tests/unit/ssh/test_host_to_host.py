@@ -213,9 +213,11 @@ def test_doctor_and_a_move_report_a_host_that_cannot_authorize_a_key(hosts):
     source, _ = hosts
     facts = source.ctx.fleet.hosts["n1"]
     seen = observe_host(source.ctx, facts)
-    assert (seen.trouble, seen.key_file) == (None, None)
+    assert seen.trouble is None
+    assert "no-key-file" not in [finding.code for finding in seen.findings]
     source.ssh.run(["mount", "--bind", "-o", "ro", str(source.keys), str(source.keys)])
-    assert f"cannot write to {source.keys}" in observe_host(source.ctx, facts).key_file.what
+    texts = {finding.code: finding.text for finding in observe_host(source.ctx, facts).findings}
+    assert f"cannot write to {source.keys}" in texts["no-key-file"]
     source.configure("Match User root", "AuthorizedKeysFile none")
     with pytest.raises(NoKeyFile, match="AuthorizedKeysFile none"):
         opened(*hosts)

@@ -9,11 +9,11 @@ from pathlib import Path
 import pytest
 import yaml
 
-from metalswarm.advice import Problem
 from metalswarm.commands.status.prometheus import format_metrics
 from metalswarm.commands.status.report import FleetStatus
 from metalswarm.commands.status.stacks import ServiceStatus, StackStatus
 from metalswarm.features.backups.status import ClusterBackups, compare_backups
+from metalswarm.model.finding import Cure, Finding
 from metalswarm.volumes.decisions.snapshots import Catalog, Snapshot
 from metalswarm.volumes.inspecting.status import VolumeStatus
 from tests.unit.docs.markdown import CHECKOUT
@@ -43,7 +43,12 @@ def with_backups(*hours_ago: int) -> FleetStatus:
         pytest.param(with_backups(), "VolumeBackupOverdue", 15, id="never saved"),
         pytest.param(with_backups(2, 1), "", 60, id="recent"),
         pytest.param(
-            FleetStatus({}, features=(ClusterBackups("blue", {}, (Problem("full", ""),)),)),
+            FleetStatus(
+                {},
+                features=(
+                    ClusterBackups("blue", {}, (Finding.fault("repository-full", "repository n1", "full", Cure("")),)),
+                ),
+            ),
             "BackupRepositoryFaulty",
             15,
             id="full",

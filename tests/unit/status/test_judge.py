@@ -191,3 +191,12 @@ def test_a_node_that_kept_its_old_address_is_named_with_the_way_out(hosts) -> No
     found = swarm_check(hosts["n2"], replace(NODE, leader=False, wanted_role=Role.WORKER, voter=False), "", moved)
     assert (found.state, found.good, found.detail) == ("worker, other address", False, f"its node {moved}")
     assert "joins again" in found.next_step
+
+
+@pytest.mark.parametrize(
+    ("differs", "code"),
+    [({"availability": "drain"}, "runs no tasks"), ({"availability": "pause"}, "runs no tasks"),
+     ({"state": "down"}, "not ready")],
+)  # fmt: skip
+def test_the_code_of_a_faulty_node_has_no_role(hosts, differs, code) -> None:
+    assert swarm_check(hosts["n1"], replace(NODE, **differs)).code == code

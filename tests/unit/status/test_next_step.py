@@ -5,19 +5,22 @@ from typing import Any
 
 import pytest
 
-from metalswarm.advice import UP, Problem, naming_stack
+from metalswarm.advice import UP, naming_stack
 from metalswarm.cluster.verdict import Check
-from metalswarm.commands.status.findings import NOT_ASKED, HostStatus
+from metalswarm.commands.status.findings import NOT_ASKED, Code, HostStatus, faulty
 from metalswarm.commands.status.next_step import Presence, lost_majority
 from metalswarm.commands.status.report import FleetStatus
 from metalswarm.commands.status.stacks import ServiceStatus, StackStatus
+from metalswarm.model.finding import Cure, Edit, Finding
 
 GOOD = Check("ready", True)
 SILENT = Check("unreachable", False, "no route to host", "check the network")
 NO_BMC = Check("no answer", False, "time-out", "check the BMC")
-IMAGE = ServiceStatus("shop_web", 0, 1, "0 of 1 tasks run: No such image: shop:2", "push the image")
+IMAGE = ServiceStatus("shop_web", 0, 1, "0 of 1 tasks run: No such image: shop:2", Cure("push the image"))
 DRIFT = ServiceStatus("wiki_web", 1, 1, by_hand="changed")
-STRANGER = Problem("swarm blue: n9 (node x, down) is not in the configuration", "remove node x")
+STRANGER = Finding.fault(
+    "unknown-node", "node x", "swarm blue: n9 (node x, down) is not in the configuration", Cure("remove node x")
+)
 
 
 def host(name: str, **layers: Check) -> HostStatus:
@@ -67,10 +70,13 @@ DARK = host("n3", power=NO_BMC, ready=SILENT)
         (fleet(host("n5", consul=Check("absent", False))), f"{UP}: it lets n5 join the Consul cluster again"),
         (fleet(host("n5", swarm=Check("absent", False))), f"{UP}: it lets n5 join the swarm again"),
         (
-            fleet(host("n5", swarm=Check("absent", False), consul=Check("client, node not passing", False))),
+            fleet(host("n5", swarm=Check("absent", False), consul=faulty("client", Code.NODE_FAILS, ""))),
             f"{UP}: it lets n5 join the swarm again",
         ),
-        (fleet(host("n5", swarm=Check("worker, ready, drain", False))), f"{UP}: it lets n5 run tasks again"),
+        (
+            fleet(host("n5", swarm=Check("worker, ready, drain", False, cause=Code.RUNS_NO_TASKS))),
+            f"{UP}: it lets n5 run tasks again",
+        ),
         (
             fleet(host("n5", manager=Check("absent", False))),
             f"{UP}: it registers n5 with the container manager again",
@@ -200,3 +206,16 @@ def test_failing_hardware_comes_after_faults_that_an_update_repairs() -> None:
     failing = host("n5", hardware=Check("critical", False))
     assert fleet(failing, OFF).next_step.startswith(UP)
     assert fleet(failing, stack="prod").next_step.startswith("run `metalswarm doctor --stack prod n5`")
+
+
+def test_the_document_lists_each_finding_with_its_code() -> None:
+    edit = Finding.fault("fixed-setting", "cluster blue", "", Cure(Edit("a", "1")))
+    failing = host("n4", swarm=faulty("worker", Code.NO_OVERLAY, "cut off"), hardware=Check("critical", False))
+    listed = fleet(OFF, failing, strangers=(edit,), stack="prod").to_dict()["findings"]
+    assert [(each["code"], each["subject"], each["severity"]) for each in listed] == [
+        ("power-off", "host n2", "fault"),
+        ("swarm-no-overlay", "host n4", "fault"),
+        ("hardware-critical", "host n4", "warning"),
+        ("fixed-setting", "cluster blue", "fault"),
+    ]
+    assert listed[-1]["next_step"] == "set `a: 1` in the stack file, then run `pulumi up --stack prod`"

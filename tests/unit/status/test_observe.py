@@ -155,7 +155,7 @@ def test_who_is_not_in_the_settings_is_named_in_order(tmp_path) -> None:
         Answer((node("n1", "a"), node("n2", "b"), node("n2", "c", "down"), node("n9", "d"), node("", "e", "unknown"))),
         Answer({"n7": RingNode("n7", "10.0.0.7", admin=False, active=True, registered_with="n1")}),
     )
-    assert [one.what for one in _strangers(fleet, "blue", answers)] == [
+    assert [one.text for one in _strangers(fleet, "blue", answers)] == [
         "swarm blue: n9 (node d, ready) is not in the configuration",
         "swarm blue: a node without a name (e, unknown) is not in the configuration",
         "swarm blue: n2 also has an old node entry (c, down)",
@@ -171,7 +171,7 @@ def test_each_stranger_has_the_command_that_removes_it(tmp_path) -> None:
     nodes = (replace(node("n1", "a"), leader=True), node("n2", "b"), node("n2", "c", "down"), node("n9", "d"), manager)
     answers = _ClusterAnswers(Answer({"n8": member("n8")}), Answer(nodes), settings=SwarmState("s", ("10.9.0.0/16",)))
     keeps = ". Its tasks move to other nodes. To keep the node, add its host to a pool instead"
-    assert [one.next_step for one in _strangers(fleet, "blue", answers)] == [
+    assert [one.next_step() for one in _strangers(fleet, "blue", answers)] == [
         "set `clusters.blue.swarm.address_pool: 10.9.0.0/16` in the stack file, then run `pulumi up`",
         f"run `metalswarm ssh n1 'docker node rm --force d'`{keeps}",
         "run `metalswarm ssh n1 'docker node demote e && docker node rm --force e'`",
@@ -220,7 +220,7 @@ def test_who_is_in_another_pool_of_the_settings_is_named_with_it(tmp_path) -> No
         Answer((node("n1", "a"), node("n4", "c", "down"), renamed)),
         Answer({"n3": RingNode("n3", "10.0.0.3", admin=False, active=True, registered_with="n1")}),
     )
-    assert [one.what for one in _strangers(fleet, "blue", answers)] == [
+    assert [one.text for one in _strangers(fleet, "blue", answers)] == [
         "swarm blue: n4 (node c, down) belongs to pool spare in the configuration (free)",
         "swarm blue: left-over.example.net (node d, ready) belongs to pool engines in the configuration (swarm green)",
         "Consul blue: n4 belongs to pool spare in the configuration (free)",

@@ -1,9 +1,9 @@
 from dataclasses import replace
 
-from metalswarm.advice import Problem
 from metalswarm.cluster.verdict import Check
-from metalswarm.commands.status.findings import NOT_ASKED, HostStatus
+from metalswarm.commands.status.findings import NOT_ASKED, Code, HostStatus, faulty
 from metalswarm.commands.status.report import FleetStatus
+from metalswarm.model.finding import Cure, Finding
 
 GOOD, NONE = Check("ready", True), Check("-")
 HOST = HostStatus("n1", "10.0.0.1", "swarm", "blue", Check("on", True), GOOD, GOOD, GOOD, GOOD, NONE)
@@ -12,12 +12,15 @@ HOST = HostStatus("n1", "10.0.0.1", "swarm", "blue", Check("on", True), GOOD, GO
 def test_a_fleet_is_good_when_no_layer_says_otherwise_and_nobody_is_strange() -> None:
     assert FleetStatus({"n1": HOST}).good
     assert not FleetStatus({"n1": replace(HOST, swarm=Check("absent", False))}).good
-    assert not FleetStatus({"n1": HOST}, (Problem("swarm blue: n9 is not in the configuration", "remove it"),)).good
+    assert not FleetStatus(
+        {"n1": HOST},
+        (Finding.fault("unknown-node", "node x", "swarm blue: n9 is not in the configuration", Cure("remove it")),),
+    ).good
 
 
 def test_each_fault_is_named_and_its_consequences_on_the_same_host_are_not() -> None:
     down = Check("worker, down, active", False, "its node is down, wanted ready")
-    failing = Check("client, node not passing", False, "the check of its swarm node fails")
+    failing = faulty("client", Code.NODE_FAILS, "the check of its swarm node fails")
     inactive = Check("member, inactive", False, "its node is inactive")
     above = replace(HOST, consul=failing, swarm=down, manager=inactive)
     assert above.faults == {"swarm": down.detail, "manager": inactive.detail}
@@ -48,6 +51,7 @@ def test_what_a_machine_reads() -> None:
         "volumes",
         "services",
         "upkeep",
+        "findings",
         "note",
         "updating",
         "next_step",

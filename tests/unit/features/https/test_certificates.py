@@ -90,8 +90,8 @@ def test_a_domain_without_dns_blocks_no_other_and_is_retried_after_a_pause(clust
     second.run("renew")
     assert cluster.pebble.orders == orders
     (problem,) = problems(cluster)
-    assert "early.test has no certificate: " in problem.what
-    assert "resolve" in problem.what
+    assert "early.test has no certificate: " in problem.text
+    assert "resolve" in problem.text
     assert "early.test has no certificate" in first.faults() == second.faults()
 
     cluster.pebble.point("early.test", ADDRESSES[0])

@@ -94,11 +94,11 @@ def test_a_wrong_key_is_reported_and_the_right_one_is_tried_at_once(cluster, maj
     serve(cluster, wildcard)
     first.run("renew")
     (problem,) = problems(cluster)
-    assert f"{wildcard} has no certificate: " in problem.what
-    assert "DNS update failed" in problem.what
+    assert f"{wildcard} has no certificate: " in problem.text
+    assert "DNS update failed" in problem.text
     monkeypatch.setattr(tick, "CERTIFICATE_FAULTS", first.faults_file)
     assert tick._certificate_faults()[f"certificate {wildcard}"].text.endswith("error presenting token")
-    assert shlex.split(shlex.split(problem.next_step.split("`")[1])[-1])[1:] == ["renew", wildcard]
+    assert shlex.split(shlex.split(problem.next_step().split("`")[1])[-1])[1:] == ["renew", wildcard]
     configure(cluster, cluster.dns.variables)
     first.run("renew")
     cluster.await_site(wildcard.replace("*", "www"))

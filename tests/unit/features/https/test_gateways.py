@@ -61,4 +61,4 @@ def test_status_fails_for_a_running_service_that_trusts_the_gateway_of_a_later_m
     monkeypatch.setattr(status, "ask_proxies", lambda *given: {})
     monkeypatch.setattr(status, "ask_managers", lambda *given: {"n1": []})
     (problem,) = status.observe(ctx, SimpleNamespace(cluster=ctx.fleet.clusters["blue"])).problems()
-    assert problem.what.startswith(f"blue: 192.168.0.0/16 in the label {LABEL} of shop_web trusts every visitor")
+    assert problem.text.startswith(f"blue: 192.168.0.0/16 in the label {LABEL} of shop_web trusts every visitor")

@@ -149,8 +149,8 @@ def test_status_names_a_fault_of_all_proxies_once_with_its_cure(site):
     report = site.ask("shop_wrong", "shop_own500", "shop_pattern")
     status = HttpsStatus("blue", {"n1": [], "n2": []}, {"n1": report, "n2": report})
     (problem,) = status.problems()
-    assert problem.what == "blue: the proxy cannot connect to port 8003 of shop_wrong (wrong.test): connection refused"
-    assert problem.next_step == "make shop_wrong listen on 0.0.0.0:8003, or correct the port in its labels"
+    assert problem.text == "blue: the proxy cannot connect to port 8003 of shop_wrong (wrong.test): connection refused"
+    assert problem.next_step() == "make shop_wrong listen on 0.0.0.0:8003, or correct the port in its labels"
     error, certificate = status.lines()
     assert error == "blue: the proxy reaches https://own500.test/, but the application answers 500"
     assert certificate.startswith("blue: the proxy routes x.test to shop_pattern, but no certificate is ordered")
@@ -181,7 +181,7 @@ def test_a_label_that_publishes_the_api_is_a_fault_unless_the_options_ask_for_th
         status = HttpsStatus("blue", {"n1": []}, {"n1": site.ask("dash")})
     finally:
         site.swarm.services = before
-    assert "the router dash publishes Traefik's API" in status.problems()[0].what
+    assert "the router dash publishes Traefik's API" in status.problems()[0].text
     assert not replace(status, wants_api=True).problems()
 
 
