@@ -9,16 +9,18 @@ from metalswarm.context import Context
 from metalswarm.errors import BmcError, HostError, HostFault
 from metalswarm.machine.observe import observe_marker, observe_power
 from metalswarm.machine.plan import MissingMarker
+from metalswarm.model.finding import Finding, Severity
 from metalswarm.netboot.armed import Report, read_reports, read_requests
 from metalswarm.netboot.boot_host import keep_serving
-from metalswarm.netboot.progress import Finding, explain
+from metalswarm.netboot.progress import NEEDS_CONSOLE, boot_finding, explain
 from metalswarm.netboot.task import Event
 from metalswarm.settings.access import Access, BmcAddress
 from metalswarm.settings.sections.installation import BootMethod, BootSpec
 from metalswarm.wait import LOOK_SECONDS, Pending, wait_until
 
 _SSH_SECONDS = 5.0
-_STARTED = Finding(
+_STARTED = boot_finding(
+    "boot-started",
     "",
     "watch its console. The next run waits for it again; to install it anew, switch it off before. If it only needs "
     "more time, raise deadlines.boot",
@@ -62,21 +64,21 @@ def await_report[T](
         elif ctx.run.clock() >= due:
             # Each look takes a session of the BMC.
             finding, due = _look(ctx, boot, last.time, bmc, macs, access), ctx.run.clock() + LOOK_SECONDS
-        if finding.final:
+        if finding.severity is Severity.FAULT:
             raise HostError(
                 "it cannot boot from the network; its disks were not changed",
                 fault=HostFault.NOT_READY,
                 host=host,
                 tried=tried,
-                seen=finding.seen,
-                next_step=finding.next_step,
+                seen=finding.text,
+                next_step=finding.next_step(),
             )
-        return Pending("; ".join(filter(None, (f"{last.event}: {last.text}", finding.seen))))
+        return Pending("; ".join(filter(None, (f"{last.event}: {last.text}", finding.text))))
 
     def fail(late: str, seen: str) -> HostError:
-        step = finding.next_step
+        step = finding.next_step()
         # A server that `discover` boots is not in the inventory yet.
-        if "console" in step and ctx.fleet.facts(host):
+        if finding.code in NEEDS_CONSOLE and ctx.fleet.facts(host):
             step += f". {by_bmc(host, power='off' if finding is _STARTED else '')}"
         return HostError(late, fault=HostFault.TIMEOUT, host=host, tried=tried, seen=seen, next_step=step)
 

@@ -4,6 +4,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from metalswarm.local.manual import manual
+from metalswarm.model.finding import Cure, Finding, Severity
 from metalswarm.netboot.server.dhcp import DhcpRequest, Sender
 from metalswarm.netboot.task import PORT
 from metalswarm.settings.sections.installation import BootMethod, BootSpec, Dhcp
@@ -39,33 +40,34 @@ class BootSigns:
     answers: bool = False
 
 
-@dataclass(frozen=True)
-class Finding:
-    """Result of the signs, with the next step if it does not change.
+NEEDS_CONSOLE = frozenset({"boot-started", "medium-skipped", "medium-silent", "no-request"})
+"""Codes of the findings whose cure sends a person to the console."""
 
-    :ivar final: the server cannot boot from the boot service, so waiting is useless.
-    """
 
-    seen: str
-    next_step: str
-    final: bool = False
+def boot_finding(code: str, text: str, advice: str, severity: Severity = Severity.WARNING) -> Finding:
+    """Return a stage of the boot, with the cure if it does not change. Only a fault makes waiting useless."""
+    return Finding(code, "network boot", severity, text, Cure.from_text(advice))
 
 
 def explain(boot: BootSpec, signs: BootSigns) -> Finding:
     """Find out how far a network boot has come."""
     if signs.off:
-        return Finding("its power is off", "check its power supply and the event log of its BMC, then run again")
+        return boot_finding(
+            "boot-off", "its power is off", "check its power supply and the event log of its BMC, then run again"
+        )
     return _explain_medium(boot, signs) if boot.method is BootMethod.MEDIA else _explain_requests(boot, signs)
 
 
 def _explain_medium(boot: BootSpec, signs: BootSigns) -> Finding:
     if signs.answers:
-        return Finding(
+        return boot_finding(
+            "medium-skipped",
             "its old system runs",
             "watch its console during the next run. If it skips the virtual CD, allow UEFI boots from USB drives in "
             "its firmware",
         )
-    return Finding(
+    return boot_finding(
+        "medium-silent",
         "it has not reached the boot service yet",
         f"watch its console during the next run. If the RAM system starts, check `macs` in the inventory, "
         f"`boot.gateway`, and the way to port {PORT}/tcp at {boot.interface} of {boot.place}. If the CD is only slow, "
@@ -83,11 +85,16 @@ def _explain_requests(boot: BootSpec, signs: BootSigns) -> Finding:
     last = max(own or (() if signs.macs else unknown), key=lambda each: each.time, default=None)
     if arm64 := next((each for each in own if each.arm64), last if last and last.arm64 else None):
         # Without known MACs, the request may be another machine's.
-        return Finding(
-            f"the firmware at {arm64.mac} is for arm64, and the boot service has only x86-64", _ARM64, bool(own)
+        severity = Severity.FAULT if own else Severity.WARNING
+        return boot_finding(
+            "boot-arm64",
+            f"the firmware at {arm64.mac} is for arm64, and the boot service has only x86-64",
+            _ARM64,
+            severity,
         )
     if signs.answers or (last and last.sender is Sender.SYSTEM):
-        return Finding(
+        return boot_finding(
+            "booted-from-disk",
             "its old system runs: it has booted from disk",
             f"allow network boots in its firmware, for the card in this network. {_MODE}, then run again",
         )
@@ -95,11 +102,13 @@ def _explain_requests(boot: BootSpec, signs: BootSigns) -> Finding:
         return _stage(boot, last, late=signs.now - last.since > _ANSWER_SECONDS)
     if unknown:
         cards = ", ".join(each.mac for each in unknown)
-        return Finding(
+        return boot_finding(
+            "unknown-cards",
             f"none of its cards asks for an address, but unknown ones do: {cards}",
             "if one of them is its own, correct `macs` in the inventory and run again",
         )
-    return Finding(
+    return boot_finding(
+        "no-request",
         "no card asks for an address yet",
         f"watch its console while it boots. Check that its card is in the VLAN of {boot.interface}, that the switch "
         f"port forwards at once, and that its firmware can boot from the network. {_MODE}, then run again",
@@ -113,19 +122,20 @@ def _stage(boot: BootSpec, last: DhcpRequest, *, late: bool) -> Finding:
     if not last.offered:
         seen = f"{who} asks for an address"
         if boot.dhcp is Dhcp.FULL:
-            return Finding(seen + (" and gets none" if late else ""), f"{firewall}, then run again")
-        return Finding(
+            return boot_finding("no-address", seen + (" and gets none" if late else ""), f"{firewall}, then run again")
+        return boot_finding(
+            "no-dhcp-server",
             seen + (", and no DHCP server gives it one" if late else ""),
             f"check the DHCP server of this network. Without one, set `dhcp: full` in `boot`{_needs_subnet(boot)}",
         )
     if last.sender is Sender.LOADER:
         missing = f" and does not reach port {PORT} of {boot.place}" if late else ""
-        return Finding(f"{who} has an address{missing}", f"{firewall}, then run again")
+        return boot_finding("loader-stuck", f"{who} has an address{missing}", f"{firewall}, then run again")
     advice = f"{firewall}, then run again"
     if boot.dhcp is Dhcp.NONE:
         page = manual("bare-metal/boot-network.md")
         advice = f'let your DHCP server name the boot loader, as the section "DHCP" in {page} explains, and {firewall}'
-    return Finding(f"{who} has an address{' and gets no boot loader' if late else ''}", advice)
+    return boot_finding("no-loader", f"{who} has an address{' and gets no boot loader' if late else ''}", advice)
 
 
 def _needs_subnet(boot: BootSpec) -> str:

@@ -4,7 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from metalswarm.netboot.progress import BootSigns, explain
+from metalswarm.model.finding import Severity
+from metalswarm.netboot.progress import NEEDS_CONSOLE, BootSigns, explain
 from metalswarm.netboot.server.dhcp import DhcpRequest, Sender
 from metalswarm.settings.access import Access
 from metalswarm.settings.sections.installation import BootSpec, Dhcp
@@ -42,24 +43,25 @@ def test_the_last_request_tells_how_far_a_server_has_come(
 ) -> None:
     boot = BootSpec("eno2", Access("bastion1", "10.0.0.9"), dhcp)
     finding = explain(boot, BootSigns([found], [MAC], [NEIGHBOUR], now=1000))
-    assert seen in finding.seen
-    assert next_step in finding.next_step
+    assert seen in finding.text
+    assert next_step in finding.next_step()
+    assert (finding.code in NEEDS_CONSOLE) is ("console" in finding.next_step())
 
 
 def test_a_server_without_known_macs_is_the_unknown_one() -> None:
     signs = BootSigns([request(NEIGHBOUR, age=1), request(OTHER)], [], [NEIGHBOUR], now=1000)
-    assert f"its firmware at {OTHER} asks" in explain(BootSpec("eno2"), signs).seen
+    assert f"its firmware at {OTHER} asks" in explain(BootSpec("eno2"), signs).text
 
 
 def test_power_and_an_old_system_count_more_than_requests() -> None:
-    assert explain(BootSpec("eno2"), BootSigns([request()], [MAC], off=True)).seen == "its power is off"
-    assert "booted from disk" in explain(BootSpec("eno2"), BootSigns([request()], [MAC], answers=True)).seen
+    assert explain(BootSpec("eno2"), BootSigns([request()], [MAC], off=True)).code == "boot-off"
+    assert "booted from disk" in explain(BootSpec("eno2"), BootSigns([request()], [MAC], answers=True)).text
 
 
 def test_only_a_server_that_is_known_to_be_arm64_ends_the_wait() -> None:
     def finding(mac: str, macs: list[str]) -> tuple[bool, bool]:
         found = explain(BootSpec("eno2"), BootSigns([replace(request(mac), arm64=True)], macs, answers=True))
-        return "is for arm64" in found.seen, found.final
+        return found.code == "boot-arm64", found.severity is Severity.FAULT
 
     assert finding(MAC, [MAC]) == (True, True)
     assert finding(OTHER, []) == (True, False)
