@@ -1,7 +1,7 @@
 """Docker stacks of a cluster, compared with the settings and with what the last update has deployed."""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import partial
 from typing import Any
@@ -204,14 +204,10 @@ def compare_stacks(
 def _gather_facts(
     service: Service, swarm: SwarmServices, deployed: DeployedService | None, now: datetime
 ) -> ServiceFacts:
-    name, checkups = service.name, _checkups(service, swarm)
-    starting = [checkup for checkup in checkups if checkup.health is Health.STARTING]
-    conditions, stuck = with_conditions(checkups), [checkup for checkup in checkups if checkup.is_stuck]
+    name = service.name
     count, ports = swarm.redundancy.get(name), swarm.closed_ports.get(name)
     port_symptom = Symptom(cause=ports.what, cure=Cure(ports.next_step)) if ports else None
-    troubled = {checkup.host for checkup in (*conditions, *stuck)}
-    cure = count.cure if count and not count.has_spare else look_into(name, troubled)
-    return ServiceFacts(
+    facts = ServiceFacts(
         service,
         swarm,
         now.timestamp(),
@@ -220,16 +216,26 @@ def _gather_facts(
         join_hosts=names_in_short,
         missing_hosts=missing_hosts(service, swarm),
         replicas=ReplicaCount(len(count.hosts(Health.HEALTHY)), count.describe(), Cure(count.cure)) if count else None,
-        starting_tasks={checkup.task for checkup in starting},
-        judged_tasks={checkup.task for checkup in starting if checkup.is_explained},
         hosts_without_image=swarm.unsupplied.get(name, ()),
         unlisted=swarm.unlisted.get(name),
         closed_ports=None if ports and ports.is_warning else port_symptom,
         doubtful_ports=port_symptom if ports and ports.is_warning else None,
+        is_changed_by_hand=deployed is not None and swarm.digests.get(name) != deployed.digest,
+    )
+    return _add_health_checks(facts, _checkups(service, swarm), count.cure if count and not count.has_spare else "")
+
+
+def _add_health_checks(facts: ServiceFacts, checkups: Sequence[Checkup], cure_of_replicas: str) -> ServiceFacts:
+    starting = [checkup for checkup in checkups if checkup.health is Health.STARTING]
+    conditions, stuck = with_conditions(checkups), [checkup for checkup in checkups if checkup.is_stuck]
+    cure = cure_of_replicas or look_into(facts.service.name, {checkup.host for checkup in (*conditions, *stuck)})
+    return replace(
+        facts,
+        starting_tasks={checkup.task for checkup in starting},
+        judged_tasks={checkup.task for checkup in starting if checkup.is_explained},
         decision=_standstill([checkup for checkup in conditions if checkup.stated.is_decision], cure),
         condition=_standstill([checkup for checkup in conditions if not checkup.stated.is_decision], cure),
         stuck_start=_standstill(stuck, cure),
-        is_changed_by_hand=deployed is not None and swarm.digests.get(name) != deployed.digest,
     )
 
 

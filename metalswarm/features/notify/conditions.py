@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from functools import cache
-from typing import Any
 
 from metalswarm.cluster.statement import Statement, checks_of, has_check, one_line
 from metalswarm.features.notify.alerts import SEE_STATUS, Fault, Faults
-from metalswarm.features.timers.engine import Engine
+from metalswarm.features.timers.engine import Engine, EngineError
 from metalswarm.masking import Mask
 from metalswarm.model.endpoints import checked_endpoints, lacks_endpoint
 from metalswarm.model.entries import Entry
@@ -26,18 +26,23 @@ _ORDINARY = re.compile(r"\(?([A-Z]?[a-z]{1,14}(-[a-z]{1,14})?([A-Z]{1,3}|'s)?|[A
 
 
 def container_faults(engine: Engine, host: str) -> Faults:
-    @cache
-    def inspect_network(id_: str) -> Any:
-        return engine.get(f"/networks/{id_}?verbose=true")
-
     faults: dict[str, Fault | None] = {}
+    get_once = cache(engine.get)
     for listed in engine.get("/containers/json"):
         if (service := (listed.get("Labels") or {}).get(SERVICE_LABEL)) and has_check(listed):
             faults.update(_fault_of(engine.get(f"/containers/{listed['Id']}/json"), service, host))
-            if any(lacks_endpoint(inspect_network(id_), end) for id_, end in checked_endpoints(listed).items()):
-                text = f"service {service}: its task on {host} {Health.UNLISTED}"
-                faults[f"{SUBJECT}{service} on {host}, unlisted-task"] = Fault(text, _UNLISTED_SECONDS, SEE_STATUS)
+            faults.update(_dns_fault(get_once, listed, service, host))
     return faults
+
+
+def _dns_fault(get: Callable[[str], Entry], listed: Entry, service: str, host: str) -> Faults:
+    subject, endpoints = f"{SUBJECT}{service} on {host}, unlisted-task", checked_endpoints(listed).items()
+    try:
+        is_unlisted = any(lacks_endpoint(get(f"/networks/{id_}?verbose=true"), endpoint) for id_, endpoint in endpoints)
+    except EngineError:  # which must not hide the stated conditions
+        return {subject: None}
+    fault = Fault(f"service {service}: its task on {host} {Health.UNLISTED}", _UNLISTED_SECONDS, SEE_STATUS)
+    return {subject: fault} if is_unlisted else {}
 
 
 def _fault_of(container: Entry, service: str, host: str) -> Faults:

@@ -170,3 +170,11 @@ def test_the_fault_that_an_earlier_version_has_recorded_is_filtered_whole(world,
     assert world.job.fault(world.now) == record["fault"]
     (line,) = watch(20)
     assert "task: non-zero exit (1) (since " in line
+
+
+def test_a_network_that_cannot_be_inspected_hides_no_decision(world, watch):
+    unlisted(world)
+    world.containers["c1"]["State"]["Health"]["Log"] = [{"Output": "metalswarm.decision: no primary"}]
+    world.failing = "GET /networks"
+    (line,) = watch(60)
+    assert "needs a decision: no primary" in line
