@@ -228,7 +228,7 @@ def test_the_crashes_that_fail_status_are_posted_however_slow_they_are(world, we
         swarm = world.engine.snapshot()
         seen, now = SwarmServices(swarm.services, swarm.tasks, swarm.nodes), datetime.fromtimestamp(world.now, UTC)
         (stack,) = compare_stacks("blue", ["shop"], seen, {}, now)
-        return any("keeps restarting" in problem.what for problem in stack.problems())
+        return any(fault.code == "crash-loop" for fault in stack.faults())
 
     for crashes in range(1, 7):
         world.now += seconds - 20
