@@ -84,14 +84,7 @@ def _explain_requests(boot: BootSpec, signs: BootSigns) -> Finding:
     ]
     last = max(own or (() if signs.macs else unknown), key=lambda each: each.time, default=None)
     if arm64 := next((each for each in own if each.arm64), last if last and last.arm64 else None):
-        # Without known MACs, the request may be another machine's.
-        severity = Severity.FAULT if own else Severity.WARNING
-        return boot_finding(
-            "boot-arm64",
-            f"the firmware at {arm64.mac} is for arm64, and the boot service has only x86-64",
-            _ARM64,
-            severity,
-        )
+        return _for_arm64(arm64, is_own=bool(own))
     if signs.answers or (last and last.sender is Sender.SYSTEM):
         return boot_finding(
             "booted-from-disk",
@@ -113,6 +106,12 @@ def _explain_requests(boot: BootSpec, signs: BootSigns) -> Finding:
         f"watch its console while it boots. Check that its card is in the VLAN of {boot.interface}, that the switch "
         f"port forwards at once, and that its firmware can boot from the network. {_MODE}, then run again",
     )
+
+
+def _for_arm64(request: DhcpRequest, *, is_own: bool) -> Finding:
+    """Return a fault only for a known card. Without known MACs, the request may be another machine's."""
+    text = f"the firmware at {request.mac} is for arm64, and the boot service has only x86-64"
+    return boot_finding("boot-arm64", text, _ARM64, Severity.FAULT if is_own else Severity.WARNING)
 
 
 def _stage(boot: BootSpec, last: DhcpRequest, *, late: bool) -> Finding:
