@@ -67,7 +67,7 @@ def _read_format(data: DataFolder) -> int:
     except ValueError:
         raise SettingsError(
             [f"{path}: is damaged; allowed: the number of a format"],
-            next_step=f"if no newer version of Metalswarm uses this directory, run `rm {shlex.quote(str(path))}`",
+            next_step=f"if no newer version of Metalswarm uses this directory, delete {path}",
         ) from None
 
 
