@@ -92,8 +92,8 @@ def deploy_stacks(ctx: Context, cluster: str, root: Path, results: Results, exte
     # 4. A change of one stack can break the routes of another.
     if problems := extensions.gate(ctx).review(services, {name for release in releases for name in release.deployed}):
         raise ClusterError(
-            "; ".join(problem.what for problem in problems.values()),
-            next_step="\n    ".join(problem.next_step for problem in problems.values()),
+            "; ".join(problem.text for problem in problems.values()),
+            next_step="\n    ".join(problem.next_step() for problem in problems.values()),
         )
 
     # 5. Clean up only now: a service whose update has failed may go back to its old secret.

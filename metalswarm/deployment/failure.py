@@ -70,13 +70,13 @@ class _Failure:
             if name in self._services and self._services[name].update_state == "rollback_completed":
                 problem = problem.replace("rollback started", "rollback completed")
             yield f"service {name}: {replace(state, problem=problem, cause=masked_output(state.cause))}"
-        yield from (problem.what for problem in self._release.unreachable.values())
+        yield from (problem.text for problem in self._release.unreachable.values())
 
     def cures(self) -> Iterator[str]:
         # Services that wait for another one come after it.
         for name, state in sorted(self._release.failures.items(), key=lambda item: not item[1].has_stated_cure):
             yield state.next_step or advise(self._swarm, name, state.cause)
-        yield from (problem.next_step for problem in self._release.unreachable.values())
+        yield from (problem.next_step() for problem in self._release.unreachable.values())
 
     def versions(self) -> Iterator[str]:
         for name, service in sorted(self._services.items()):

@@ -4,7 +4,6 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import Enum
 
-from metalswarm.advice import Problem
 from metalswarm.compose.deployment import Deployment
 from metalswarm.compose.prepare import Prepared
 from metalswarm.compose.services.stages import Dependencies, Stage
@@ -15,6 +14,7 @@ from metalswarm.deployment.record import Scope
 from metalswarm.errors import MetalError
 from metalswarm.masking import masked_output
 from metalswarm.model.entries import Entry
+from metalswarm.model.finding import Finding
 from metalswarm.model.service import Service
 from metalswarm.model.service_state import ServiceState
 from metalswarm.swarm.supervision.services import Company
@@ -49,7 +49,7 @@ class Release:
     deployed: frozenset[str] = frozenset()
     refusal: str = ""
     failures: dict[str, ServiceState] = field(default_factory=dict)
-    unreachable: dict[str, Problem] = field(default_factory=dict)
+    unreachable: dict[str, Finding] = field(default_factory=dict)
     error: MetalError | None = None
     company: Company | None = None
     progress: Progress = Progress.PLANNED
@@ -100,7 +100,7 @@ class Release:
             f"service {name}: {replace(state, cause=masked_output(state.cause))}"
             for name, state in self.failures.items()
         ]
-        failures += (problem.what.partition("\n")[0] for problem in self.unreachable.values())
+        failures += (problem.text.partition("\n")[0] for problem in self.unreachable.values())
         return "; ".join(filter(None, (masked_output(self.refusal), *failures))) or (
             self.error.brief if self.error else ""
         )

@@ -11,7 +11,7 @@ from metalswarm.deployment.changed import Bound, service_actions, with_bindings
 from metalswarm.deployment.cleanup import finish_removals, make_way, read_contents, remove_services
 from metalswarm.deployment.dependencies import Clearing, awaited_stack, neighbours_of, plan_clearings
 from metalswarm.deployment.drift import digest_service
-from metalswarm.deployment.gate import Unproved
+from metalswarm.deployment.gate import UNPROVED
 from metalswarm.deployment.image_volumes import ask_images
 from metalswarm.deployment.images import resolve_rule
 from metalswarm.deployment.ingress import open_ports
@@ -234,7 +234,7 @@ class _StackSteps:
         if self._bound is None and self._gate.watches(release.part(running)):
             self._steps.turn.deploy(self._ctx, release.name, self._note_bindings)
         problems = self._gate.admit(with_bindings(stack, self._bound or {}), self._resolve_rule())
-        unproved = frozenset(name for name, problem in problems.items() if isinstance(problem, Unproved))
+        unproved = frozenset(name for name, problem in problems.items() if problem.code == UNPROVED)
         # The old version may need a service that would be removed along with the others.
         may_wait = unproved < stage.services and not (self._late_removals.services or self._late_removals.ports)
         if unproved and unproved == problems.keys() and may_wait:

@@ -5,16 +5,16 @@ from types import SimpleNamespace
 
 import pytest
 
-from metalswarm.advice import Problem
 from metalswarm.deployment import manager
-from metalswarm.deployment.gate import Unproved
+from metalswarm.deployment.gate import UNPROVED as UNPROVED_CODE
+from metalswarm.model.finding import Cure, Finding
 from tests.simulator import test_guards
 from tests.simulator.test_guards import Start, User
 from tests.simulator.test_releases import running
 
 start = test_guards.start
-PROBLEM = Problem("the proxy cannot serve it", "correct it")
-UNPROVED = Unproved("it has not started", "correct it")
+PROBLEM = Finding.fault("route-closed", "service", "the proxy cannot serve it", Cure("correct it"))
+UNPROVED = Finding.fault(UNPROVED_CODE, "service", "it has not started", Cure("correct it"))
 
 
 @pytest.fixture
@@ -67,7 +67,7 @@ def test_a_refused_version_removes_no_service(user, services, gate) -> None:
     gate.admit = lambda *given: {"blog_web": PROBLEM}
     del services["memcached"]
     services["web"] = service("blog:2")
-    assert PROBLEM.what in user.fails("up")
+    assert PROBLEM.text in user.fails("up")
     assert (running(user, "blog_web"), running(user, "blog_memcached")) == (["blog:1"], ["memcached:1"])
 
 
@@ -87,7 +87,7 @@ def test_an_unproved_version_removes_no_service(user, services, gate) -> None:
     gate.admit = lambda *given: {"blog_web": UNPROVED}
     del services["memcached"]
     services["web"] = service("blog:2")
-    assert UNPROVED.what in user.fails("up")
+    assert UNPROVED.text in user.fails("up")
     assert (running(user, "blog_web"), running(user, "blog_memcached")) == (["blog:1"], ["memcached:1"])
 
 
@@ -111,7 +111,7 @@ def test_routes_are_judged_although_another_service_has_crashed(user, services, 
     services.update(web=service("blog:2"), memcached=service("memcached:2-crashing"))
     error = user.fails("up")
     assert "service blog_memcached" in error
-    assert error.count(PROBLEM.what) == 1
+    assert error.count(PROBLEM.text) == 1
 
 
 @pytest.mark.parametrize(("accepted", "is_judged"), [("web", True), ("memcached", False)])
@@ -129,13 +129,13 @@ def test_the_routes_that_docker_has_changed_before_a_refusal_are_judged(
     services.update(web=service("blog:2"), memcached=service("memcached:2"))
     error = user.fails("up")
     assert "stack blog: invalid mount" in error
-    assert error.count(PROBLEM.what) == is_judged
+    assert error.count(PROBLEM.text) == is_judged
 
 
 def test_a_broken_route_of_another_stack_fails_the_update(user, services, gate) -> None:
     gate.review = lambda before, judged: {} if "shop_db" in judged else {"shop_db": PROBLEM}
     services["web"] = service("blog:2")
-    assert PROBLEM.what in user.fails("up")
+    assert PROBLEM.text in user.fails("up")
     assert (running(user, "blog_web"), gate.after_failure) == (["blog:2"], False)
-    assert PROBLEM.what in user.fails("up")
+    assert PROBLEM.text in user.fails("up")
     assert gate.after_failure

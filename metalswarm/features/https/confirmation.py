@@ -4,7 +4,6 @@ import re
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 
-from metalswarm.advice import Problem
 from metalswarm.context import Context
 from metalswarm.deployment.manager import update_service
 from metalswarm.deployment.restore import restore_service
@@ -19,7 +18,8 @@ from metalswarm.features.https.program.routes import (
     RouteFault,
     declared_ports,
 )
-from metalswarm.features.https.status import Routes, as_problem, route_problem
+from metalswarm.features.https.status import Routes, route_finding
+from metalswarm.model.finding import Cure, Finding
 from metalswarm.model.labels import CERTIFICATES, DOMAIN
 from metalswarm.model.service import Service
 from metalswarm.wait import Pending, wait_until
@@ -52,7 +52,7 @@ class Confirmation:
         self.doubts: Collection[str] = ()
         """The services that :meth:`judge` has found with a fault or without a proxy."""
 
-    def judge(self, foreign: Collection[str], warn: Callable[[str], None]) -> dict[str, Problem]:
+    def judge(self, foreign: Collection[str], warn: Callable[[str], None]) -> dict[str, Finding]:
         """Return the services that no proxy serves. No rollback cures the other faults.
 
         :param foreign: Traefik's names that the files of other Docker stacks define.
@@ -67,7 +67,7 @@ class Confirmation:
             self._await_former_routes(undone)
         return problems
 
-    def review(self, warn: Callable[[str], None]) -> dict[str, Problem]:
+    def review(self, warn: Callable[[str], None]) -> dict[str, Finding]:
         """Return a lasting fault of each service, also if only some proxies have it."""
         routes = self._await_routes()
         if not (routes.are_sound or any(is_failure(routes, fault, ()) for fault in routes.faults())):
@@ -75,11 +75,9 @@ class Confirmation:
         _warn_of(routes, warn)
         if not routes.reports():
             what = f"{self._cluster.name}: no proxy answers, so nothing serves {', '.join(sorted(self._labels))}"
-            return {PROXY_SERVICE: Problem(what, CHECK_PROXIES)}
+            return {PROXY_SERVICE: Finding.fault("no-proxy", f"service {PROXY_SERVICE}", what, Cure(CHECK_PROXIES))}
         return {
-            fault.service: self._explain(fault)
-            if is_failure(routes, fault, ())
-            else as_problem(routes.problem_of(fault))
+            fault.service: self._explain(fault) if is_failure(routes, fault, ()) else routes.problem_of(fault)
             for fault in reversed(routes.faults())
         }
 
@@ -135,12 +133,14 @@ class Confirmation:
         tasks = self._probes.serving_tasks(fault.service) if fault.kind == CLOSED else []
         return self._probes.container(tasks[0]) if tasks else None
 
-    def _explain(self, fault: RouteFault) -> Problem:
+    def _explain(self, fault: RouteFault) -> Finding:
+        finding = route_finding(fault, fault.service)
         if container := self._container(fault):
-            return Problem(f"{fault.text}; {container.cause()}", container.cure(fault.service, fault.port))
-        return route_problem(fault, fault.service)
+            cure = Cure.from_text(container.cure(fault.service, fault.port))
+            return replace(finding, text=f"{fault.text}; {container.cause()}", cure=cure)
+        return finding
 
-    def _undo(self, name: str, problem: Problem, kind: str = CLOSED) -> Problem:
+    def _undo(self, name: str, problem: Finding, kind: str = CLOSED) -> Finding:
         """Undo the change. A service without rollbacks may have changed its data, so only its labels go back."""
         old, managers = self._before.get(name), self._probes.managers
         with managers() as api:
@@ -153,14 +153,14 @@ class Confirmation:
         if has_new_version and new.rolls_back:
             is_back = restore_service(self._ctx, self._cluster_id, managers, old, new)
             result = "The service was rolled back" if is_back else "Its former version has not started again"
-            return replace(problem, what=f"{problem.what}. {result}")
+            return replace(problem, text=f"{problem.text}. {result}")
         if has_new_version and kind == REJECTED:  # the new containers stay, and may listen on other ports
             former |= {
                 key: value for key, value in new.labels.items() if key in former and declared_ports({key: value})
             }
         if has_new_labels and former:
             update_service(self._ctx, managers, name, lambda service: _with_routing(service, former))
-            return replace(problem, what=f"{problem.what}. The service has its former Traefik labels again")
+            return replace(problem, text=f"{problem.text}. The service has its former Traefik labels again")
         return problem
 
     def _await_former_routes(self, names: Collection[str]) -> None:

@@ -6,7 +6,6 @@ from functools import cached_property
 from pathlib import Path
 from threading import Event
 
-from metalswarm.advice import Problem
 from metalswarm.compose.deployment import Deployment
 from metalswarm.compose.services.routes import is_routed, service_labels
 from metalswarm.compose.services.trials import plan_trial
@@ -28,6 +27,7 @@ from metalswarm.features.https.trial_service import (
 )
 from metalswarm.masking import masked_output
 from metalswarm.model.entries import Entry
+from metalswarm.model.finding import Finding
 from metalswarm.model.service import Service
 from metalswarm.parallel import in_parallel
 from metalswarm.wait import Pending, wait_until
@@ -61,7 +61,7 @@ class RouteGate:
     def watches(self, stack: Deployment) -> bool:
         return bool(self._routed(stack))
 
-    def admit(self, stage: Deployment, resolve: str) -> dict[str, Problem]:
+    def admit(self, stage: Deployment, resolve: str) -> dict[str, Finding]:
         if not (candidates := self._candidates(stage)):
             return {}
         trials = self._create_trials(stage, candidates, resolve)
@@ -73,7 +73,7 @@ class RouteGate:
                 self._remove(f"{stage.name}_{trial_name(stage.name, name)}")
         return {candidates[name].name: problem for name, problem in verdicts.items() if problem}
 
-    def confirm(self, stack: Deployment, deployed: Collection[str], before: Sequence[Service]) -> dict[str, Problem]:
+    def confirm(self, stack: Deployment, deployed: Collection[str], before: Sequence[Service]) -> dict[str, Finding]:
         routed = {f"{stack.name}_{name}": service for name, service in self._routed(stack).items()}
         if not (labels := {name: deploy_labels(service) for name, service in routed.items() if name in deployed}):
             return {}
@@ -83,7 +83,7 @@ class RouteGate:
         self._ctx.shared(_Doubts).update((self._cluster, name) for name in confirmation.doubts)
         return problems
 
-    def review(self, before: Sequence[Service], judged: Collection[str]) -> dict[str, Problem]:
+    def review(self, before: Sequence[Service], judged: Collection[str]) -> dict[str, Finding]:
         if self._ctx.fleet.clusters[self._cluster].https is None:
             return {}
         with self._probes.managers() as api:

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
 
-from metalswarm.advice import TEST_CONNECTIONS, Problem
+from metalswarm.advice import TEST_CONNECTIONS
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError
 from metalswarm.features.https.containers import general_cure
@@ -137,14 +137,6 @@ def route_finding(fault: RouteFault, service: str) -> Finding:
     }.get(fault.kind, ("route-protocol", Cure(plain)))
     text = f"{fault.text}: {masked_output(fault.reason)}" if fault.reason else fault.text
     return Finding.fault(code, f"service {service}", text, cure)
-
-
-def route_problem(fault: RouteFault, service: str) -> Problem:
-    return as_problem(route_finding(fault, service))
-
-
-def as_problem(finding: Finding) -> Problem:
-    return Problem(finding.text, finding.next_step())
 
 
 @dataclass(frozen=True)

@@ -7,19 +7,19 @@ Neither can be held back. So one task of the new version runs first, in a servic
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from metalswarm.advice import Problem
 from metalswarm.compose.services.trials import plan_trial
 from metalswarm.context import Context
-from metalswarm.deployment.gate import Unproved
+from metalswarm.deployment.gate import UNPROVED
 from metalswarm.deployment.manager import update_service
 from metalswarm.errors import ClusterError
 from metalswarm.features.https.containers import LONG_PATIENCE, SHORT_PATIENCE, Container, general_cure
 from metalswarm.features.https.managers import ask_proxies
 from metalswarm.features.https.probes import Probes
 from metalswarm.features.https.program.routes import RouteReport, declared_ports
-from metalswarm.features.https.status import route_problem
+from metalswarm.features.https.status import route_finding
 from metalswarm.features.https.trial_service import is_same_version, with_one_task, with_routes
 from metalswarm.masking import masked_output
+from metalswarm.model.finding import Cure, Finding
 from metalswarm.model.service import Service
 from metalswarm.model.task import ALIVE, Task
 from metalswarm.swarm.tasks.task_errors import TaskErrors
@@ -76,7 +76,7 @@ class Trial:
         self.serves = False
         """The task gets the visitors, and must stay until the release has ended."""
 
-    def judge(self) -> Problem | None:
+    def judge(self) -> Finding | None:
         """Return the reason to refuse the next version."""
         candidate = self._candidate
         is_same, closed = is_same_version(candidate.current, self._service), candidate.new_ports
@@ -89,11 +89,11 @@ class Trial:
         self._change(lambda trial: with_one_task(trial, candidate.current))
         return self._await_task() or (self._take_visitors() if candidate.new_ports else None)
 
-    def _await_task(self) -> Problem | None:
+    def _await_task(self) -> Finding | None:
         start = self._ctx.fleet.deadlines.swarm + self._service.start_period
         starting = self._ctx.run.deadline(start)
 
-        def probe() -> Problem | Pending | None:
+        def probe() -> Finding | Pending | None:
             result = self._look()
             if isinstance(result, Pending) and self._running_since is None and starting.passed:
                 return self._not_started(f"was not healthy after {start:.0f} s: {result.seen}")
@@ -107,7 +107,7 @@ class Trial:
             interval=_INTERVAL,
         )
 
-    def _look(self) -> Problem | Pending | None:
+    def _look(self) -> Finding | Pending | None:
         candidate = self._candidate
         with self._probes.managers() as api:
             task = next(iter(api.service_tasks([self._service.id])), None)
@@ -125,7 +125,7 @@ class Trial:
         # An open port is proof enough, unless the task has to serve visitors.
         return Pending("its health check has not passed") if candidate.new_ports and state == "starting" else None
 
-    def _closed(self, task: Task, port: int) -> Problem | Pending:
+    def _closed(self, task: Task, port: int) -> Finding | Pending:
         waited = 0.0 if self._running_since is None else self._ctx.run.clock() - self._running_since
         if waited >= SHORT_PATIENCE:
             container = self._probes.container(task)
@@ -134,7 +134,7 @@ class Trial:
                 return self._unreachable(port, container, "its new version")
         return Pending(f"port {port} is closed")
 
-    def _ended(self, task: Task) -> Problem:
+    def _ended(self, task: Task) -> Finding:
         what = f"has ended: {masked_output(task.message) or task.state}"
         if task.state in _TAKEN_AWAY:
             raise ClusterError(
@@ -150,23 +150,22 @@ class Trial:
         has_run = self._running_since is not None or bool(container and not container.has_health_check)
         return self._not_started(what + output, has_run=has_run)
 
-    def _not_started(self, what: str, *, has_run: bool = False) -> Problem:
+    def _not_started(self, what: str, *, has_run: bool = False) -> Finding:
         name = self._candidate.name
         cure = f"correct {name}, so that it starts. If it needs a change of another service, release that change first"
-        problem = self._refusal(f"its new version {what}", cure)
-        return problem if has_run else Unproved(problem.what, cure)
+        return self._refusal("trial-ended" if has_run else UNPROVED, f"its new version {what}", cure)
 
-    def _take_visitors(self) -> Problem | None:
+    def _take_visitors(self) -> Finding | None:
         """Serve from the trial task, because the new labels will send requests to a port that the old tasks lack."""
         name, cluster = self._service.name, self._ctx.fleet.clusters[self._cluster]
         self._change(lambda trial: with_routes(trial, self._candidate.labels))
 
-        def probe() -> Problem | Pending | None:
+        def probe() -> Finding | Pending | None:
             answers = ask_proxies(self._ctx, cluster, [name]).values()
             reports = [answer for answer in answers if isinstance(answer, RouteReport)]
             if faults := [fault for report in reports for fault in report.faults]:
-                problem = route_problem(faults[0], self._candidate.name)
-                return Pending(faults[0].text, last=self._refusal(problem.what, problem.next_step))
+                problem = route_finding(faults[0], self._candidate.name)
+                return Pending(faults[0].text, last=self._refusal(problem.code, problem.text, problem.next_step()))
             return None if reports else Pending("no proxy answers")
 
         problem = wait_until(
@@ -181,11 +180,12 @@ class Trial:
     def _change(self, edit: Callable[[Service], Service]) -> None:
         update_service(self._ctx, self._probes.managers, self._service.id, edit)
 
-    def _unreachable(self, port: int, container: Container | None, version: str = "its tasks") -> Problem:
+    def _unreachable(self, port: int, container: Container | None, version: str = "its tasks") -> Finding:
         name, what = self._candidate.name, f"the proxy cannot connect to port {port} of {version}"
         if container is None:
-            return self._refusal(what, general_cure(name, port))
-        return self._refusal(f"{what}; {container.cause()}", container.cure(name, port))
+            return self._refusal("route-closed", what, general_cure(name, port))
+        return self._refusal("route-closed", f"{what}; {container.cause()}", container.cure(name, port))
 
-    def _refusal(self, what: str, cure: str) -> Problem:
-        return Problem(f"service {self._candidate.name} was not updated, because {what}", cure)
+    def _refusal(self, code: str, what: str, cure: str) -> Finding:
+        subject = f"service {self._candidate.name}"
+        return Finding.fault(code, subject, f"{subject} was not updated, because {what}", Cure.from_text(cure))

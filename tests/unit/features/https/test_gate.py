@@ -7,9 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from metalswarm.advice import Problem
 from metalswarm.deployment import restore
-from metalswarm.deployment.gate import Unproved
+from metalswarm.deployment.gate import UNPROVED
 from metalswarm.deployment.release import Release
 from metalswarm.errors import ClusterError, MetalError
 from metalswarm.features.https import confirmation as confirming
@@ -25,6 +24,7 @@ from metalswarm.features.https.program.routes import (
 )
 from metalswarm.features.https.trial import Candidate, Trial
 from metalswarm.masking import keep_secrets
+from metalswarm.model.finding import Finding
 from metalswarm.model.service import Service
 from metalswarm.model.task import Task
 from metalswarm.wait import Run
@@ -79,7 +79,10 @@ def test_a_rollback_returns_to_the_old_version_also_after_a_restart_of_the_new_o
     monkeypatch.setattr(restore, "await_services", lambda *given: {})
     old, swarm = version("shop:1"), Swarm(replace(version("shop:2"), previous_spec=version(previous).spec))
     confirmation = Confirmation(swarm, "blue", swarm.probes(swarm), {}, {"shop_web": old})
-    assert confirmation._undo("shop_web", Problem("closed", "open it")).what == "closed. The service was rolled back"
+    assert (
+        confirmation._undo("shop_web", Finding.fault("route-closed", "service shop_web", "closed")).text
+        == "closed. The service was rolled back"
+    )
     assert swarm.current.spec == old.spec
 
 
@@ -130,7 +133,10 @@ def test_new_containers_keep_their_port_if_only_a_router_is_rejected(kind, port)
     new.spec["Labels"]["traefik.http.routers.bad.rule"] = "Hots(`x`)"
     swarm = Swarm(new)
     confirmation = Confirmation(swarm, "blue", swarm.probes(swarm), {}, {"shop_web": version("shop:1", 80, "pause")})
-    assert "has its former Traefik labels again" in confirmation._undo("shop_web", Problem("bad", ""), kind).what
+    assert (
+        "has its former Traefik labels again"
+        in confirmation._undo("shop_web", Finding.fault("route-closed", "service shop_web", "bad"), kind).text
+    )
     assert swarm.current.spec["Labels"] == version("shop:2", port).spec["Labels"]
 
 
@@ -148,7 +154,7 @@ def test_a_failed_release_waits_a_while_until_the_proxy_has_read_the_former_labe
     monkeypatch.setattr(confirming, "ask_proxies", ask_proxies)
     labels = {"shop_web": new.spec["Labels"]}
     problems = Confirmation(swarm, "blue", swarm.probes(swarm), labels, {"shop_web": old}).judge((), print)
-    assert "has its former Traefik labels again" in problems["shop_web"].what
+    assert "has its former Traefik labels again" in problems["shop_web"].text
     assert answers[-1] == is_served
 
 
@@ -196,7 +202,7 @@ def test_a_fault_that_no_rollback_cures_fails_this_update_and_the_next_until_it_
 
     def review(judged, **options):
         problems = gate.RouteGate(swarm, "blue", None, warnings.append, **options).review(before, judged)
-        return "; ".join(problem.what for problem in problems.values())
+        return "; ".join(problem.text for problem in problems.values())
 
     assert gate.RouteGate(swarm, "blue", None, warnings.append).confirm(stack, ["shop_web"], before) == {}
     assert review(["shop_web"]).startswith(said)
@@ -240,4 +246,4 @@ def test_a_trial_has_the_start_period_of_its_health_check_and_is_no_pass_after_i
     probes.open_ports = lambda tasks, ports: ports if swarm.run.clock() > opens_after else set()
     candidate = Candidate(swarm.current, {}, trial.spec["Labels"], {80}, version("shop:2"))
     problem = Trial(swarm, "blue", probes, candidate, trial)._await_task()
-    assert problem is None if is_proved else isinstance(problem, Unproved)
+    assert problem is None if is_proved else problem.code == UNPROVED
