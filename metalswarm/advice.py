@@ -3,7 +3,6 @@
 import re
 import shlex
 from collections.abc import Sequence
-from dataclasses import dataclass
 
 from metalswarm.model.finding import DOCTOR, REFRESH, Cure, Run
 
@@ -13,14 +12,6 @@ TEST_CONNECTIONS = Cure(t"run {DOCTOR}, which tests the connections")
 _BETWEEN_BACKTICKS = re.compile(r"`[^`]+`")
 # At the beginning of a command, also after another one.
 _PROGRAM = re.compile(r"(?:(?<=`)|(?<=[|;&(] )|(?<=\())metalswarm (?=\w)")
-
-
-@dataclass(frozen=True)
-class Problem:
-    """A fault that `status` reports, with its cure."""
-
-    what: str
-    next_step: str
 
 
 def naming_stack(text: str, stack: str) -> str:

@@ -8,7 +8,6 @@ When an ignored task ends, the node also deletes rules that it only writes for t
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from metalswarm.advice import UP
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.consul.connect import reachable_hosts
 from metalswarm.context import Context
@@ -19,6 +18,7 @@ from metalswarm.docker.api import DockerApi
 from metalswarm.errors import Cancelled, MetalError
 from metalswarm.host.connection import connect
 from metalswarm.model.entries import Entry
+from metalswarm.model.finding import DOCTOR, REFRESH, Cure, Finding, Look, Severity
 from metalswarm.model.service import Service
 from metalswarm.model.service_state import Phase, ServiceState
 from metalswarm.model.task import Task
@@ -27,7 +27,7 @@ from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.managers import Managers
 from metalswarm.swarm.network.forwarding import Answer, Forwarding, connect_to_ports, read_forwarding
 from metalswarm.swarm.network.port_gaps import Gap, Published, describe_gaps, find_gaps
-from metalswarm.swarm.supervision.advice import STAYS_CLOSED, PortProblem
+from metalswarm.swarm.supervision.advice import STAYS_CLOSED
 from metalswarm.wait import Pending, wait_until
 
 # Time in which Swarm's gossip tells all nodes about a task. A status has less time than an update.
@@ -60,27 +60,32 @@ class _Survey:
         """The services for which waiting does not help, because a node is wrong about one of its own tasks."""
         return {name for name, gaps in self.gaps.items() if any(gap.is_explained and gap.is_local for gap in gaps)}
 
-    def problems(self) -> Iterator[tuple[str, PortProblem]]:
-        for name in self.services:
-            if name in self.locally_wrong:
-                cure = f"{UP}: it replaces the tasks of {name}, which corrects its ports"
-                yield name, PortProblem(describe_gaps(self.gaps[name]), cure)
-            elif name in self.wrong:  # new tasks do not help a node that does not hear of them
-                cure = "run `metalswarm doctor`, which examines the network between the hosts"
-                yield name, PortProblem(describe_gaps(self.gaps[name]), cure, is_warning=True)
-            elif name in self.gaps:
-                yield name, PortProblem(describe_gaps(self.gaps[name]), _UNEXPLAINED, is_warning=True)
-            elif self.without_ipvs:
-                what = f"its ingress ports are closed on {names_in_short(self.without_ipvs)}, whose kernel has no IPVS"
-                cure = "install a kernel with the module ip_vs, or publish the ports with `mode: host`"
-                yield name, PortProblem(what, cure, is_warning=True)
-            elif self.unread:
-                why = next(iter(self.unread.values()))
-                what = f"its ingress ports were not checked on {names_in_short(list(self.unread))} ({why})"
-                yield name, PortProblem(what, "run `metalswarm doctor`, which examines the hosts", is_warning=True)
+    def problems(self) -> Iterator[tuple[str, Finding]]:
+        return ((name, finding) for name in self.services if (finding := self._judge(name)))
+
+    def _judge(self, name: str) -> Finding | None:
+        subject = f"service {name}"
+        if name in self.locally_wrong:
+            cure = Cure(t"run {REFRESH}: it replaces the tasks of {name}, which corrects its ports")
+            return Finding.fault("closed-ports", subject, describe_gaps(self.gaps[name]), cure)
+        if name in self.wrong:  # new tasks do not help a node that does not hear of them
+            text = describe_gaps(self.gaps[name])
+            cure = Cure(t"run {DOCTOR}, which examines the network between the hosts")
+        elif name in self.gaps:
+            text, cure = describe_gaps(self.gaps[name]), Cure.from_text(_UNEXPLAINED)
+        elif self.without_ipvs:
+            text = f"its ingress ports are closed on {names_in_short(self.without_ipvs)}, whose kernel has no IPVS"
+            cure = Cure(Look("install a kernel with the module ip_vs, or publish the ports with `mode: host`"))
+        elif self.unread:
+            why = next(iter(self.unread.values()))
+            text = f"its ingress ports were not checked on {names_in_short(list(self.unread))} ({why})"
+            cure = Cure(t"run {DOCTOR}, which examines the hosts")
+        else:
+            return None
+        return Finding.warning("doubtful-ports", subject, text, cure)
 
 
-def port_problems(ctx: Context, cluster: str, api: DockerApi, services: Sequence[Service]) -> dict[str, PortProblem]:
+def port_problems(ctx: Context, cluster: str, api: DockerApi, services: Sequence[Service]) -> dict[str, Finding]:
     """Ask the nodes about the ingress ports of these services. Return the problems by the service's name."""
     return dict(_survey(ctx, cluster, api, services, _QUICK_GOSSIP_SECONDS).problems())
 
@@ -135,10 +140,10 @@ def open_ports(
     await_rollbacks(ctx, managers, replaced)
 
     for name, problem in survey.problems():
-        if problem.is_warning or name not in replaced:
-            warn(f"{ctx.fleet.clusters[cluster].name}: service {name}: {problem.what}; {problem.next_step}")
+        if problem.severity is Severity.WARNING or name not in replaced:
+            warn(f"{ctx.fleet.clusters[cluster].name}: service {name}: {problem.text}; {problem.cure}")
         else:
-            failures.setdefault(name, ServiceState(Phase.FAILS, problem.what, STAYS_CLOSED))
+            failures.setdefault(name, ServiceState(Phase.FAILS, problem.text, STAYS_CLOSED))
     return failures
 
 

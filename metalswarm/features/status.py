@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, ClassVar
 
-from metalswarm.advice import TEST_CONNECTIONS, Problem
+from metalswarm.advice import TEST_CONNECTIONS
 from metalswarm.context import Context
 from metalswarm.errors import Cancelled
 from metalswarm.model.finding import Cure, Finding
@@ -43,7 +43,7 @@ class FeatureStatus(ABC):
         """The checked thing, as in "the floating address 10.77.0.100"."""
 
     @abstractmethod
-    def problems(self) -> Sequence[Finding | Problem]:
+    def problems(self) -> Sequence[Finding]:
         """Return the faults. With any, `status` fails."""
 
     @abstractmethod

@@ -185,10 +185,6 @@ class Finding:
         """Line that may leave the cluster, as to a webhook. The output that `text` quotes can contain a secret."""
         return self.summary or f"{self.subject}: {self.code}"
 
-    @property
-    def what(self) -> str:
-        return self.text
-
     def next_step(self, stack: str = "") -> str:
         """Return the cure as text; empty without one."""
         return self.cure.text(stack) if self.cure else ""

@@ -226,10 +226,10 @@ def test_status_reports_the_lost_redundancy(user, fault):
     assert user.simulation.status().good
     user.play(fault)
     status = user.simulation.status()
-    (problem,) = status.stacks[0].problems()
+    (problem,) = status.stacks[0].faults()
     assert not status.good
-    assert "no replica to spare: 2 healthy replicas (n2, n3)" in problem.what
-    assert "the replica on n4 is starting" in problem.what
+    assert "no replica to spare: 2 healthy replicas (n2, n3)" in problem.text
+    assert "the replica on n4 is starting" in problem.text
 
 
 @pytest.mark.parametrize("loss", ["restore", f"remove-service {SERVICE}", f"remove-service {SERVICE}; off n4"])

@@ -26,10 +26,10 @@ def user(start: Start) -> User:
 
 def test_status_names_the_stopped_release_and_both_ways_on(user: User) -> None:
     (site,) = (stack for stack in user.simulation.status().stacks if stack.name == "site")
-    *_, problem = site.problems()
-    assert problem.what == "stack site in blue: its last release has failed, and stays stopped"
-    assert problem.next_step.startswith("correct or revert its files")
-    assert f"`{RETRY}=site pulumi up`" in problem.next_step
+    *_, problem = site.faults()
+    assert problem.text == "stack site in blue: its last release has failed, and stays stopped"
+    assert problem.next_step().startswith("correct or revert its files")
+    assert f"`{RETRY}=site pulumi up`" in problem.next_step()
 
 
 def test_an_edit_of_another_stack_leaves_the_failed_release_alone_also_on_another_workstation(user: User) -> None:

@@ -65,9 +65,9 @@ def test_a_rollout_does_not_count_on_such_a_task_of_another_host(user):
 def test_status_names_the_task_and_its_advice_restarts_no_other_one(user):
     unlist(user)
     before = tasks(user)
-    (problem,) = user.simulation.status().stacks[0].problems()
-    assert UNLISTED in problem.what
-    assert problem.next_step.startswith("run `pulumi up --refresh`")
+    (problem,) = user.simulation.status().stacks[0].faults()
+    assert UNLISTED in problem.text
+    assert problem.next_step().startswith("run `pulumi up --refresh`")
 
     lines = user.simulation.up(preview=True, refresh=True).report.lines
     assert f"service {SERVICE} restarts in whole or in part, because a task is missing" in "\n".join(lines)
@@ -92,7 +92,7 @@ def test_the_last_replica_is_not_restarted_and_no_advice_says_so(start):
     user.succeeds("remove-stack a; replicated node.labels.tier == web; up; minimum 2; up; die n2; die n3")
     unlist(user)
     before = tasks(user)["n4"]
-    advice = " ".join(problem.next_step for problem in user.simulation.status().stacks[0].problems())
+    advice = " ".join(problem.next_step() for problem in user.simulation.status().stacks[0].faults())
     assert ("may have the only current data" in advice, "restarts that task" in advice) == (True, False)
 
     user.simulation.up(refresh=True)

@@ -19,7 +19,7 @@ HOST_PROGRAMS = re.compile(
 PLACEHOLDER = re.compile(r"<[a-z-]+>|(?<![\w{/.-])[A-Z]{4,}(?![\w}/.-])")
 ERASES = re.compile(r"(increase|higher|raise|set) [^.;]*\bgeneration\b|\b(blank|lost): true")
 
-POSITIONS = {"Check": 3, "Problem": 1, "ReadyStatus": 3}
+POSITIONS = {"Check": 3, "ReadyStatus": 3}
 """Position of the advice among the arguments of a class."""
 
 

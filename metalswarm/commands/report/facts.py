@@ -144,6 +144,7 @@ class Page:
     certificates: tuple[tuple[int, tuple[str, ...]], ...] = ()
     update: TimeLine | None = None
     volumes: tuple[VolumeStatus, ...] = ()
+    is_renewal_due: bool = False
 
     @cached_property
     def tiles(self) -> list[Tile]:
@@ -189,7 +190,7 @@ def page_of(
         racks.setdefault(host.rack or "", []).append(_tile(fleet, host, found.hosts[name]))
     # Hosts without a rack come last.
     order = sorted(racks, key=lambda rack: (not rack, natural(rack)))
-    problems = [problem.what for problem in (*found.problems, *found.strangers, *found.upkeep)]
+    problems = [fault.text for fault in found.fleet_faults]
     certificates = _certificates(found.hosts.values(), now.date())
     faults = [f"{tile.name}: {fault}" for rack in order for tile in racks[rack] for fault in tile.faults]
     return Page(
@@ -204,6 +205,9 @@ def page_of(
         volumes=found.volumes,
         versions=_versions(found.hosts.values()),
         certificates=certificates,
+        is_renewal_due=any(
+            end.finding for host in found.hosts.values() for end in host.expiries if end.layer == "engine"
+        ),
         update=_time_line(fleet, operations, needs, runs=found.updating) if operations else None,
     )
 

@@ -5,7 +5,6 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
 
-from metalswarm.advice import Problem
 from metalswarm.cluster.verdict import Check
 from metalswarm.commands.status.stacks import StackStatus
 from metalswarm.commands.status.upkeep import merged
@@ -186,15 +185,9 @@ class Findings:
         of_volumes = (problem for volume in self.volumes for problem in volume.problems())
         of_features = (problem for feature in self.features for problem in feature.problems())
         of_stacks = (problem for stack in self.stacks for problem in stack.faults())
-        return (*of_volumes, *map(_as_finding, of_features), *of_stacks, *self.portainer)
+        return (*of_volumes, *of_features, *of_stacks, *self.portainer)
 
     @property
     def fleet_faults(self) -> tuple[Finding, ...]:
         """All faults that are not those of one host's layers."""
         return (*self.problems, *self.strangers, *self.upkeep)
-
-
-def _as_finding(problem: Finding | Problem) -> Finding:
-    if isinstance(problem, Finding):
-        return problem
-    return Finding.fault("notify-fails", "notifications", problem.what, Cure.from_text(problem.next_step))

@@ -6,7 +6,6 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import Any
 
-from metalswarm.advice import Problem
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.verdict import Check
 from metalswarm.commands.status.last_update import DeployedService
@@ -153,9 +152,6 @@ class StackStatus:
     def _fault(self, code: str, words: str, cure: Cure) -> Finding:
         return Finding.fault(code, f"stack {self.name}", f"stack {self.name} in {self.cluster}: {words}", cure)
 
-    def problems(self) -> Iterator[Problem]:
-        return (Problem(fault.text, str(fault.cure)) for fault in self.faults())
-
     def warnings(self) -> list[str]:
         return [
             f"service {service.name} in {self.cluster}: {warning}"
@@ -206,7 +202,7 @@ def _gather_facts(
 ) -> ServiceFacts:
     name = service.name
     count, ports = swarm.redundancy.get(name), swarm.closed_ports.get(name)
-    port_symptom = Symptom(cause=ports.what, cure=Cure(ports.next_step)) if ports else None
+    port_symptom = Symptom(cause=ports.text, cure=ports.cure or Cure()) if ports else None
     facts = ServiceFacts(
         service,
         swarm,
@@ -218,8 +214,8 @@ def _gather_facts(
         replicas=ReplicaCount(len(count.hosts(Health.HEALTHY)), count.describe(), Cure(count.cure)) if count else None,
         hosts_without_image=swarm.unsupplied.get(name, ()),
         unlisted=swarm.unlisted.get(name),
-        closed_ports=None if ports and ports.is_warning else port_symptom,
-        doubtful_ports=port_symptom if ports and ports.is_warning else None,
+        closed_ports=None if ports and ports.severity is Severity.WARNING else port_symptom,
+        doubtful_ports=port_symptom if ports and ports.severity is Severity.WARNING else None,
         is_changed_by_hand=deployed is not None and swarm.digests.get(name) != deployed.digest,
     )
     return _add_health_checks(facts, _checkups(service, swarm), count.cure if count and not count.has_spare else "")
@@ -244,7 +240,11 @@ def _checkups(service: Service, swarm: SwarmServices) -> list[Checkup]:
 
 
 def _standstill(checkups: Sequence[Checkup], cure: str) -> Symptom | None:
-    return Symptom(cause="; ".join(checkup.standstill for checkup in checkups), cure=Cure(cure)) if checkups else None
+    return (
+        Symptom(cause="; ".join(checkup.standstill for checkup in checkups), cure=Cure.from_text(cure))
+        if checkups
+        else None
+    )
 
 
 def _status_of(facts: ServiceFacts, swarm: SwarmServices) -> ServiceStatus:

@@ -1,9 +1,8 @@
 """A timer and its program on a host."""
 
 from collections.abc import Callable, Iterable
-from typing import Any
 
-from metalswarm.advice import TEST_CONNECTIONS, Problem
+from metalswarm.advice import TEST_CONNECTIONS
 from metalswarm.context import Context
 from metalswarm.errors import HostError
 from metalswarm.features.demotion import postpone_until_demotion
@@ -38,12 +37,12 @@ class TimerOnHost[Spec](ProgramOnHost[Spec]):
 
 
 def check_timers(
-    ctx: Context, hosts: Iterable[str], program: HostProgram, check: Callable[[Ssh], Finding | Problem | None]
-) -> tuple[Any, ...]:
+    ctx: Context, hosts: Iterable[str], program: HostProgram, check: Callable[[Ssh], Finding | None]
+) -> tuple[Finding, ...]:
     """Return what `check` finds on each host, or else a crash of the program. Hosts on hold are not asked."""
     unit = program.running[0].removesuffix(".timer")
 
-    def ask(host: str) -> Finding | Problem | None:
+    def ask(host: str) -> Finding | None:
         try:
             ssh = connect_quietly(ctx, host)
             return check(ssh) or _crash(ssh, unit)

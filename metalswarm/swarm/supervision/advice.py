@@ -11,7 +11,7 @@ from metalswarm.docker.image import full_name
 from metalswarm.model.checks import await_swarm
 from metalswarm.model.constraints import with_volumes
 from metalswarm.model.facts import Symptom
-from metalswarm.model.finding import DOCTOR, REFRESH, Cure, Edit, Look, Run
+from metalswarm.model.finding import DOCTOR, REFRESH, Cure, Edit, Finding, Look, Run
 from metalswarm.model.labels import BUILT_LABEL, FOR_HOSTS, VOLUME_LABEL
 from metalswarm.model.service import Service
 from metalswarm.model.service_state import KNOWN_TO_FAIL, TIME_LIMIT
@@ -38,18 +38,6 @@ _NO_GOSSIP = Cure(
 _SHOWN = 5
 
 
-@dataclass(frozen=True)
-class PortProblem:
-    """A problem with the published ports of a service.
-
-    :ivar is_warning: the ports could not be checked, or a host's kernel is unable to forward them.
-    """
-
-    what: str
-    next_step: str
-    is_warning: bool = False
-
-
 @dataclass(frozen=True, kw_only=True)
 class SwarmServices(Snapshot):
     """A snapshot, and what the settings and the hosts say about its services.
@@ -68,7 +56,7 @@ class SwarmServices(Snapshot):
     files: Mapping[str, str] = field(default_factory=dict)
     manager: str = ""
     unsupplied: Mapping[str, Sequence[str]] = field(default_factory=dict)
-    closed_ports: Mapping[str, PortProblem] = field(default_factory=dict)
+    closed_ports: Mapping[str, Finding] = field(default_factory=dict)
     redundancy: Mapping[str, Redundancy] = field(default_factory=dict)
     unlisted: Mapping[str, Symptom] = field(default_factory=dict)
     checkups: Mapping[str, Checkup] = field(default_factory=dict)

@@ -11,9 +11,10 @@ from metalswarm.commands.status.stacks import compare_stacks
 from metalswarm.deployment import ingress
 from metalswarm.deployment.drift import CLOSED_PORT, describe_drift
 from metalswarm.errors import MetalError
+from metalswarm.model.finding import Cure, Finding
 from metalswarm.model.service import Service
 from metalswarm.swarm.network.forwarding import Answer, Forwarding, Listener
-from metalswarm.swarm.supervision.advice import PortProblem, SwarmServices, advise
+from metalswarm.swarm.supervision.advice import SwarmServices, advise
 from tests.docker_entries import ManagerOf
 from tests.waiting import hurried
 
@@ -168,9 +169,16 @@ def test_a_host_that_no_restart_can_help_is_named(update, tables, warning):
 def test_status_fails_for_a_closed_port_and_shows_a_warning(is_warning):
     entry = {**service(80), "CreatedAt": "2026-01-01T00:00:00Z"}
     entry["Spec"] |= {"Labels": {"com.docker.stack.namespace": "site"}, "Mode": {"Replicated": {"Replicas": 0}}}
-    seen = SwarmServices([Service.of(entry)], closed_ports={"site_web": PortProblem("closed", "cure", is_warning)})
+    seen = SwarmServices(
+        [Service.of(entry)],
+        closed_ports={
+            "site_web": (Finding.warning if is_warning else Finding.fault)(
+                "ports", "service site_web", "closed", Cure("cure")
+            )
+        },
+    )
     (stack,) = compare_stacks("blue", ["site"], seen, {})
-    problems = [(problem.what, problem.next_step) for problem in stack.problems()]
+    problems = [(problem.text, problem.next_step()) for problem in stack.faults()]
     assert problems == ([] if is_warning else [("service site_web in blue: closed", "cure")])
     assert stack.warnings() == (["service site_web in blue: closed; cure"] if is_warning else [])
 

@@ -26,7 +26,7 @@ def task(time, state, message="", wanted="shutdown", id_=""):
 def problem(tasks, *checkups, entry=None):
     seen = SwarmServices([entry or service("shop_db")], tasks, NODES, manager="n1")
     (stack,) = compare_stacks("blue", ["shop"], replace(seen, checkups={one.task: one for one in checkups}), {})
-    (found,) = stack.problems()
+    (found,) = stack.faults()
     return found
 
 
@@ -44,30 +44,30 @@ NEW = task("19:00:10", "starting", wanted="running", id_="new")
 )
 def test_a_task_that_ended_with_its_host_needs_no_edit(earlier):
     found = problem([*earlier, NEW])
-    assert found.what == "service shop_db in blue: 0 of 1 tasks run"
-    assert found.next_step.startswith(WAIT)
+    assert found.text == "service shop_db in blue: 0 of 1 tasks run"
+    assert found.next_step().startswith(WAIT)
 
 
 def test_a_program_that_exits_with_the_code_of_a_reboot_needs_an_edit():
-    assert problem([task("19:00:05", "failed", POWER_CUT), NEW]).next_step.startswith("correct the configuration")
+    assert problem([task("19:00:05", "failed", POWER_CUT), NEW]).next_step().startswith("correct the configuration")
 
 
 def test_an_error_of_the_boot_that_repeats_itself_is_shown():
-    assert TOO_EARLY in problem([*(task(f"19:00:0{n}", "rejected", TOO_EARLY) for n in range(4)), NEW]).what
+    assert TOO_EARLY in problem([*(task(f"19:00:0{n}", "rejected", TOO_EARLY) for n in range(4)), NEW]).text
 
 
 @pytest.mark.parametrize("error", [TOO_EARLY, "task: non-zero exit (1)"])
 def test_a_stuck_task_is_not_explained_by_the_error_of_its_predecessor(error):
     found = problem([task("19:00:00", "failed", error), NEW], replace(STARTING, is_stuck=True))
-    assert found.what.endswith("run; its task on n4 has been starting for 1 h 7 min and does not advance: no WAL")
-    assert found.next_step.startswith("read `metalswarm logs shop_db`")
+    assert found.text.endswith("run; its task on n4 has been starting for 1 h 7 min and does not advance: no WAL")
+    assert found.next_step().startswith("read `metalswarm logs shop_db`")
 
 
 @pytest.mark.parametrize("mode", [{"Global": {}}, {"Replicated": {"Replicas": 1}}])
 def test_a_port_that_the_old_task_still_has_needs_no_edit(mode):
     entry = service("shop_db").with_spec(Mode=mode)
     tasks = [task("18:00:00", "running"), task("19:00:00", "pending", PORT, "running")]
-    assert problem(tasks, entry=entry).next_step.startswith(WAIT)
+    assert problem(tasks, entry=entry).next_step().startswith(WAIT)
 
 
 @pytest.mark.parametrize(

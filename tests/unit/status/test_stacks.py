@@ -53,7 +53,7 @@ def compared(
 
 
 def told(stack: StackStatus) -> list[str]:
-    return [problem.what for problem in stack.problems()]
+    return [problem.text for problem in stack.faults()]
 
 
 def test_running_and_wanted_tasks_of_all_services_are_counted() -> None:
@@ -90,9 +90,9 @@ def test_a_stack_that_is_missing_is_an_error_and_one_of_somebody_else_is_none() 
 )
 def test_an_error_of_swarm_has_its_own_next_step(error: str, advice: str) -> None:
     failed = task("shop_web", "pending" if error.startswith(("no suitable", "host-mode")) else "rejected", error)
-    (problem,) = compared([service("shop_web")], [failed])["shop"].problems()
-    assert problem.what == f"service shop_web in blue: 0 of 1 tasks run: {error}"
-    assert advice in problem.next_step
+    (problem,) = compared([service("shop_web")], [failed])["shop"].faults()
+    assert problem.text == f"service shop_web in blue: 0 of 1 tasks run: {error}"
+    assert advice in problem.next_step()
 
 
 def test_services_that_somebody_changed_or_removed_are_drift() -> None:
@@ -127,7 +127,7 @@ def test_a_global_service_should_run_on_each_host_of_the_settings_that_fits(tmp_
         known = settings_of(fleet, fleet.clusters["blue"])
         known["hosts"] |= hosts
         (hello,) = compare_stacks("blue", ["hello"], SwarmServices([web], tasks, nodes, **known), {})
-        return hello.tasks.state, hello.tasks.good, [(one.what, one.next_step) for one in hello.problems()]
+        return hello.tasks.state, hello.tasks.good, [(one.text, one.next_step()) for one in hello.faults()]
 
     def missing(count: int, *hosts: str) -> tuple[str, str]:
         names = ", ".join(hosts)
@@ -186,6 +186,6 @@ def test_a_bound_service_names_the_host_that_it_waits_for(is_open: bool, error: 
     home = replace(NODES[0], state="ready" if is_open else "down", labels={"metalswarm.volume.shop_data": "here"})
     seen = SwarmServices([db], [task("shop_db", "pending", error)], [home, NODES[1]])
     (stack,) = compare_stacks("blue", ["shop"], seen, {})
-    (problem,) = stack.problems()
-    assert problem.what.startswith(f"service shop_db in blue: 0 of 1 tasks run: {shown}")
-    assert problem.next_step.startswith("bring n4 back") is not is_open
+    (problem,) = stack.faults()
+    assert problem.text.startswith(f"service shop_db in blue: 0 of 1 tasks run: {shown}")
+    assert problem.next_step().startswith("bring n4 back") is not is_open
