@@ -11,7 +11,7 @@ from metalswarm.compose.checking.conversion_checks import has_valid_cpus
 from metalswarm.compose.consul import CONSUL, check_access, with_consul
 from metalswarm.compose.meaning import ReadAs
 from metalswarm.compose.output_cache import OutputCache
-from metalswarm.compose.previews.notes import find_notes
+from metalswarm.compose.previews.notes import find_harms, find_notes
 from metalswarm.compose.previews.plan import plan_stack
 from metalswarm.compose.previews.sites import plan_sites
 from metalswarm.compose.previews.unasked import reading_facts
@@ -110,6 +110,7 @@ def prepare_stacks(
     notes = []
     for source in sources:
         notes += [*source.notes, *(find_notes(source, normal[source.name]) if source.name in normal else ())]
+    problems.harms.lines += (_masked(harm, sources) for name in normal for harm in find_harms(name, normal[name]))
     normal |= {
         one.name: with_consul(one.name, one.consul, normal[one.name]) for one in sources if one.consul and normal
     }

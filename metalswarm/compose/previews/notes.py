@@ -75,23 +75,33 @@ def _long_starts(source: Source, normal: Mapping[str, Any]) -> Iterator[str]:
             )
 
 
+def find_harms(stack: str, normal: Mapping[str, Any]) -> Iterator[str]:
+    """Yield a line for each fault of a declared service, which refuses the update."""
+    for name, _, findings in _check_declared(stack, normal):
+        yield from (f"{stack}: {_as_line(name, finding)}" for finding in findings if finding.severity is Severity.FAULT)
+
+
 def _service_notes(stack: str, normal: Mapping[str, Any]) -> Iterator[str]:
-    """Apply the rules about services to the declared ones, which have no tasks."""
-    swarm = Snapshot(declared_services(stack, normal))
-    for service, consumer in zip(swarm.services, consumers_in(stack, normal), strict=True):
-        name = service.name.removeprefix(f"{stack}_")
-        facts = ServiceFacts(service, swarm, must_stop_first=consumer.stops_first, loose_data=_loose_data(consumer))
-        yield from (_as_note(name, finding) for finding in check_service(facts))
+    for name, consumer, findings in _check_declared(stack, normal):
+        yield from (_as_line(name, finding) for finding in findings if finding.severity is not Severity.FAULT)
         if pin_of(consumer.name) in consumer.written and consumer.obstacle:
             yield f"the label {PINNED} has no effect on {name} ({consumer.obstacle})"
+
+
+def _check_declared(stack: str, normal: Mapping[str, Any]) -> Iterator[tuple[str, Consumer, list[SwarmFinding]]]:
+    """Apply the rules about services to the declared ones, which have no tasks. Yield their names in the file."""
+    swarm = Snapshot(declared_services(stack, normal))
+    for service, consumer in zip(swarm.services, consumers_in(stack, normal), strict=True):
+        facts = ServiceFacts(service, swarm, must_stop_first=consumer.stops_first, loose_data=_loose_data(consumer))
+        yield service.name.removeprefix(f"{stack}_"), consumer, check_service(facts)
 
 
 def _loose_data(consumer: Consumer) -> Sequence[str]:
     return () if consumer.obstacle or any(map(ONE_HOST.match, consumer.constraints)) else consumer.other_data
 
 
-def _as_note(name: str, finding: SwarmFinding) -> str:
-    note, cure = f"{WARNING * (finding.severity > Severity.NOTE)}{name} {finding.symptom}", finding.next_step()
+def _as_line(name: str, finding: SwarmFinding) -> str:
+    note, cure = f"{WARNING * (finding.severity is Severity.WARNING)}{name} {finding.symptom}", finding.next_step()
     return f"{note}. {cure[0].upper()}{cure[1:]}" if cure else note
 
 

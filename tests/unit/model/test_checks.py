@@ -8,7 +8,7 @@ from metalswarm.commands.report.facts import page_of
 from metalswarm.commands.report.page import render_page
 from metalswarm.commands.status.report import FleetStatus
 from metalswarm.commands.status.stacks import compare_stacks
-from metalswarm.compose.previews.notes import find_notes
+from metalswarm.compose.previews.notes import find_harms, find_notes
 from metalswarm.compose.source import Source
 from metalswarm.compose.syntax.service import declared_services
 from metalswarm.model import checks
@@ -42,7 +42,11 @@ def test_a_new_rule_appears_in_the_preview_status_the_report_and_notifications(
     images = {"web": "shop:latest", "db": "postgres:18"}
 
     declared = {"services": {name: {"image": image} for name, image in images.items()}}
-    assert [*find_notes(Source("shop", {}), declared)] == [f"shop: warning: web {WORDS}. {CURE.capitalize()}"]
+    preview, advice = ([*find_notes(Source("shop", {}), declared)], [*find_harms("shop", declared)]), CURE.capitalize()
+    if severity is Severity.FAULT:
+        assert preview == ([], [f"shop: web {WORDS}. {advice}"])
+    else:
+        assert preview == ([f"shop: warning: web {WORDS}. {advice}"], [])
 
     for name, image in images.items():
         world.deploy(f"shop_{name}", replicas=1, ContainerSpec={"Image": image})
