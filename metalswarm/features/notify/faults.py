@@ -22,6 +22,7 @@ from metalswarm.model.snapshot import Snapshot
 from metalswarm.model.task import Task
 
 _SOON, _START_SECONDS = 30, 600
+_NOT_POSTED = "an error that is not posted, because it may have a secret"
 _SEE_OUTPUT = "`metalswarm logs {name}` shows its output"
 
 
@@ -74,12 +75,9 @@ _BACKUP_ERRORS = (
     r"backup\.volumes\.dump|saved at different times|is being moved|during the copy",
     r"repository contains errors",
 )
+# Errors of Consul, lego and ACME servers.
 _ORDER_ERRORS = (
-    r"Consul answers \d+(: No cluster leader)?|Consul does not (answer|let this host read the certificates)",
-    r"the orders under Consul's lock did not finish|metalswarm-https has failed with \w+",
-    r"no proxy forwards challenges on port 80|no certificates for reserved names",
-    r"lego cannot be started|lego ended with status \d+|did not finish within \d+ s",
-    r"lego is neither version 4 nor 5|a wildcard needs `https\.dns`|unrecognized DNS provider",
+    r"No cluster leader|unrecognized DNS provider",
     r"credentials information are missing|error presenting token|time limit exceeded",
     r"could not resolve",
     r"\b(rateLimited|unauthorized|rejectedIdentifier|invalidContact|connection|caa|dns|tls|serverInternal)(?= ::)",
@@ -226,17 +224,17 @@ def backup_fault(subject: str, error: str) -> Fault:
     return Fault(text, 5, "`metalswarm status` shows the whole error")
 
 
-def certificate_fault(text: str) -> Fault:
-    """Return the fault for a line of the certificate service, whose error follows the first colon.
+def certificate_fault(state: str, error: str, words: str) -> Fault:
+    """Each manager copies the list of faults once a minute, so the list of a new leader may be behind.
 
-    Each manager copies the list once a minute, so the list of a new leader may be behind.
+    :param words: of the certificate service itself for the error; empty if it has only that of another program.
     """
-    what, _, error = text.partition(": ")
     if not error:
-        return Fault(what, 70)
-    return Fault(f"{what}: {_kind_of(error, _ORDER_ERRORS)}", 70, "`metalswarm status` shows the whole error")
+        return Fault(state, 70)
+    kind = _kind_of(error, _ORDER_ERRORS, "" if words else _NOT_POSTED)
+    return Fault(": ".join(filter(None, (state, words, kind))), 70, "`metalswarm status` shows the whole error")
 
 
-def _kind_of(error: str, kinds: Sequence[str]) -> str:
+def _kind_of(error: str, kinds: Sequence[str], otherwise: str = _NOT_POSTED) -> str:
     matches = (re.search(kind, error, re.IGNORECASE) for kind in kinds)
-    return next((match[0] for match in matches if match), "an error that is not posted, because it may have a secret")
+    return next((match[0] for match in matches if match), otherwise)

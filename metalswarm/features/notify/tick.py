@@ -29,7 +29,7 @@ SPARE_MEMORY = "/run/metalswarm-notify.json"
 """Takes the place of `MEMORY` while the disk is full or read-only, which must not silence a host."""
 _SOCKET = "/run/docker.sock"
 DRAINED_NOTE = "/var/lib/metalswarm/drained.json"
-CERTIFICATE_FAULTS = "/var/lib/metalswarm-https/faults"
+CERTIFICATE_FAULTS = "/var/lib/metalswarm-https/faults.jsonl"
 BACKUP_STATE = "/var/lib/metalswarm-backup"
 
 _LEADERLESS_SECONDS = 90
@@ -207,8 +207,10 @@ class Tick:
 
 
 def _certificate_faults() -> Faults:
-    lines = (line.partition(" ") for line in _read(Path(CERTIFICATE_FAULTS)).splitlines())
-    return {f"certificate {domain}": certificate_fault(text) for domain, _, text in lines}
+    faults = {}
+    for fault in map(json.loads, _read(Path(CERTIFICATE_FAULTS)).splitlines()):
+        faults[f"certificate {fault['domain']}"] = certificate_fault(fault["state"], fault["error"], fault["words"])
+    return faults
 
 
 def _read(file: Path) -> str:

@@ -170,6 +170,7 @@ def test_the_trial_of_a_release_is_no_outage(world, watch):
     assert not watch()
 
 
+NOT_RENEWED = {"domain": "shop.example.net", "state": "was not renewed", "error": "", "words": ""}
 NOT_FOUND = 'starting container failed: exec: "redis-server --requirepass correct-horse": executable file not found'
 NO_NODE = "no suitable node (scheduling constraints not satisfied on 2 nodes; insufficient resources on 1 node)"
 
@@ -292,7 +293,7 @@ def test_a_failed_migration_is_over_when_a_later_one_completes(world, watch, is_
     [
         ("docker/volumes/data/.backup/error", "No space left on device\n", False, "volume data on n1 failed: No space"),
         (f"{STATE}/check.error", "failed: wrong password", False, "backup repository on n1 failed: wrong password"),
-        (tick.CERTIFICATE_FAULTS, "shop.example.net was not renewed", True, ": was not renewed"),
+        (tick.CERTIFICATE_FAULTS, json.dumps(NOT_RENEWED), True, ": was not renewed"),
     ],
 )
 def test_failed_backups_and_renewals(world, watch, path, text, leads, message):

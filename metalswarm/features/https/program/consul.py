@@ -60,7 +60,7 @@ class Consul:
         options = ["-shell=false", "-child-exit-code", f"-timeout={timeout}"]
         locked = [settings.consul_binary, "lock", *options, f"{settings.prefix}lock", *command]
         if subprocess.run(locked, env=environment, check=False).returncode:
-            raise HttpsError("the orders under Consul's lock did not finish")
+            raise HttpsError.own("the orders under Consul's lock did not finish")
 
     def _token(self) -> str:
         return Path(self._settings.token_header).read_text().partition(":")[2].strip()
@@ -75,9 +75,9 @@ class Consul:
                 response = agent.getresponse()
                 answer = response.read()
         except (OSError, HTTPException) as error:
-            raise HttpsError(f"Consul does not answer: {error}") from error
+            raise HttpsError.own("Consul does not answer", error) from error
         if response.status not in (200, 404):
-            raise HttpsError(f"Consul answers {response.status}: {answer.decode(errors='replace').strip()}")
+            raise HttpsError.own(f"Consul answers {response.status}", answer.decode(errors="replace").strip())
         if response.getheader("X-Consul-Results-Filtered-By-ACLs"):
-            raise HttpsError("Consul does not let this host read the certificates")
+            raise HttpsError.own("Consul does not let this host read the certificates")
         return answer

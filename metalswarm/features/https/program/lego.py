@@ -43,7 +43,7 @@ class Lego:
         else:
             major = 5 if "--http.address" in _ask(settings.lego, "run", "--help") else 0
         if major not in (4, 5):
-            raise HttpsError(f"lego is neither version 4 nor 5: {' '.join(version.split())[:100] or 'no version'}")
+            raise HttpsError.own("lego is neither version 4 nor 5", " ".join(version.split())[:100] or "no version")
         return cls(settings, major, variables)
 
     def order(self, work: Path, domain: str, seconds: float) -> None:
@@ -65,11 +65,13 @@ class Lego:
                 check=False,
             )
         except subprocess.TimeoutExpired:
-            raise HttpsError(f"the order at {self.settings.server} did not finish within {seconds:.0f} s") from None
+            words = f"did not finish within {seconds:.0f} s"
+            raise HttpsError(f"the order at {self.settings.server} {words}", f"the order {words}") from None
         except OSError as error:
-            raise HttpsError(f"lego cannot be started: {error.strerror}") from error
+            raise HttpsError.own("lego cannot be started", error.strerror) from error
         if done.returncode:
-            raise HttpsError(self._reason(done.stdout) or f"lego ended with status {done.returncode}")
+            reason = self._reason(done.stdout)
+            raise HttpsError(reason) if reason else HttpsError.own(f"lego ended with status {done.returncode}")
 
     def _command(self, work: Path, domain: str) -> list[str]:
         settings = self.settings
@@ -99,7 +101,7 @@ def _ask(*command: str) -> str:
             command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=_HELP_SECONDS, check=False
         )
     except subprocess.TimeoutExpired as error:
-        raise HttpsError(f"lego cannot be started: it has not answered within {_HELP_SECONDS} s") from error
+        raise HttpsError.own(f"lego cannot be started: it has not answered within {_HELP_SECONDS} s") from error
     except OSError as error:
-        raise HttpsError(f"lego cannot be started: {error.strerror}") from error
+        raise HttpsError.own("lego cannot be started", error.strerror) from error
     return done.stdout

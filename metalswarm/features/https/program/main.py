@@ -43,7 +43,7 @@ def renew(store: Store, *forced: str) -> None:
     domains = _subjects(store)
     if unknown := sorted({*forced} - {*domains}):
         raise HttpsError(f"no service needs a certificate for {unknown[0]}; known: {', '.join(domains) or 'none'}")
-    obstacle = ""
+    obstacle = HttpsError("")
     try:
         store.sync()
         _revoke_due(store)  # a failed order must not keep an old account alive
@@ -54,14 +54,14 @@ def renew(store: Store, *forced: str) -> None:
             store.consul.run_locked([sys.executable, "-IS", store.settings.home, "order", *forced])
             _revoke_due(store)
     except HttpsError as error:
-        obstacle = str(error)
+        obstacle = error
         raise
     except Exception as error:  # its text may have a secret, and the journal gets it
-        obstacle = f"metalswarm-https has failed with {type(error).__name__}"
+        obstacle = HttpsError.own(f"metalswarm-https has failed with {type(error).__name__}")
         raise
     finally:
-        write_file(Path(store.settings.home, _OBSTACLE), obstacle)
-        _write_faults(store, domains)
+        write_file(Path(store.settings.home, _OBSTACLE), str(obstacle))
+        _write_faults(store, domains, obstacle)
     if failed := [domain for domain in forced if store.records().attempt(domain).error]:
         raise HttpsError(f"no new certificate for {', '.join(failed)}")
 
@@ -93,7 +93,7 @@ def order_under_lock(store: Store, *forced: str) -> None:
     for domain in possible:
         _log(f"{domain}: {order(store, domain) or 'has a new certificate'}")
     if len(possible) < len(domains):
-        raise HttpsError("no proxy forwards challenges on port 80, so nothing was ordered there")
+        raise HttpsError.own("no proxy forwards challenges on port 80, so nothing was ordered there")
     await_proxies(store)
 
 
@@ -152,11 +152,15 @@ def _subjects(store: Store) -> list[str]:
     return store.records().without_covered(wanted_domains(store.settings), store.settings.uses_dns)
 
 
-def _write_faults(store: Store, domains: list[str]) -> None:
+def _write_faults(store: Store, domains: list[str], obstacle: HttpsError) -> None:
     """Write the file that `notify` reads."""
-    records, obstacle = store.records(), _read_obstacle(store)
-    lines = (f"{domain} {fault}\n" for domain in domains if (fault := records.fault(domain, time.time(), obstacle)))
-    write_file(Path(store.settings.home, "faults"), "".join(lines))
+    records, lines = store.records(), []
+    for domain in domains:
+        state, error = records.trouble(domain, time.time(), str(obstacle))
+        if state:
+            words = obstacle.words if str(obstacle) else records.words_for(domain, error)
+            lines.append(json.dumps({"domain": domain, "state": state, "error": error, "words": words}) + "\n")
+    write_file(Path(store.settings.home, "faults.jsonl"), "".join(lines))
 
 
 def _read_obstacle(store: Store) -> str:

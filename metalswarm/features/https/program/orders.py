@@ -61,6 +61,8 @@ def order(store: Store, domain: str) -> str:
         _obtain(store, domain)
     except HttpsError as error:
         attempt = replace(attempt, error=str(error))
+        if error.words:  # in an entry of their own, because an earlier version could not read a longer attempt
+            store.save(records.name("words", domain), {attempt.error: error.words})
     else:
         attempt = replace(attempt, failures=0, error="")
     store.save(name, asdict(attempt))
@@ -87,9 +89,9 @@ def _answers(proxy: str) -> bool:
 def _obtain(store: Store, domain: str) -> None:
     settings, records = store.settings, store.records()
     if is_refused_by(settings.server, domain):
-        raise HttpsError("Let's Encrypt issues no certificates for reserved names")
+        raise HttpsError.own("Let's Encrypt issues no certificates for reserved names")
     if domain.startswith("*.") and not settings.uses_dns(domain):
-        raise HttpsError("a wildcard needs `https.dns` for its zone")
+        raise HttpsError.own("a wildcard needs `https.dns` for its zone")
     by_dns = settings.uses_dns(domain)
     lego = Lego.find(settings, json.loads(Path(settings.home, DNS_VARIABLES).read_text()) if by_dns else {})
     account = records.account(settings.email, lego.major)

@@ -175,19 +175,26 @@ class Records:
         return self.name("account", email.encode().hex() + seed + lego)
 
     def fault(self, domain: str, now: float, obstacle: str = "") -> str:
-        """Return an empty text if all is well, or if the first order has no result yet.
+        return ": ".join(filter(None, self.trouble(domain, now, obstacle)))
+
+    def words_for(self, domain: str, error: str) -> str:
+        """Return our own words for the error of the last order; empty if it is another program's."""
+        return str(self.entries.get(self.name("words", domain), {}).get(error, ""))
+
+    def trouble(self, domain: str, now: float, obstacle: str) -> tuple[str, str]:
+        """Return the state of a domain and its error; empty if all is well, or if the first order has no result yet.
 
         :param obstacle: why no order can be made at all. It counts only for a domain that needs one.
         """
         certificates, error = self.certificates(domain), obstacle or self.attempt(domain).error
         if not certificates:
-            return error and f"{domain} has no certificate: {error}"
+            return error and f"{domain} has no certificate", error
         first = min(certificates, key=lambda certificate: certificate.ends)
         tense = "expires" if now < first.ends else "expired"
         expiry = f"the certificate for {domain} {tense} on {day(first.ends)}"
         if error and self.needs_order(domain, now):
-            return f"{expiry}, and was not renewed: {error}"
-        return expiry if now >= first.warns else ""
+            return f"{expiry}, and was not renewed", error
+        return expiry if now >= first.warns else "", ""
 
     def _seed_of(self, domain: str) -> int:
         return int(self.entries.get(self.name("seed", domain), {"number": 1})["number"])

@@ -18,7 +18,18 @@ def is_in_zones(domain: str, zones: Sequence[str]) -> bool:
 
 
 class HttpsError(Exception):
-    """A failure with a message for the operator."""
+    """A failure with a message for the operator.
+
+    :ivar words: our own words for it, which `notify` may post. The message may quote a secret.
+    """
+
+    def __init__(self, message: str, words: str = "") -> None:
+        super().__init__(message)
+        self.words = words
+
+    @classmethod
+    def own(cls, words: str, cause: object = "") -> HttpsError:
+        return cls(f"{words}: {cause}" if cause else words, words)
 
 
 @dataclass(frozen=True)

@@ -209,7 +209,9 @@ class Manager:
         return [DomainReport(**row) for row in json.loads(self.run("report"))]
 
     def faults(self) -> str:
-        return self.faults_file.read_text()
+        faults = map(json.loads, self.faults_file.read_text().splitlines())
+        texts = ((fault["domain"], ": ".join(filter(None, (fault["state"], fault["error"])))) for fault in faults)
+        return "".join(f"{domain} {text}\n" for domain, text in texts)
 
     def visit(self, domain: str, root: Path | None = None) -> Page:
         return visit(self.address, domain, root or self.cluster.pebble.root)
