@@ -16,7 +16,9 @@ from metalswarm.errors import BmcError, BmcFault, MetalError, SettingsError
 from metalswarm.host.service import UnitState
 from metalswarm.host.spec import ReadyStatus
 from metalswarm.masking import masked_output
-from metalswarm.model.finding import Cure, Finding
+from metalswarm.model.checks import check_node
+from metalswarm.model.facts import NodeFacts
+from metalswarm.model.finding import Cure, Finding, Severity
 from metalswarm.model.node import Node, Role
 from metalswarm.settings.spec import EngineRule, HostSpec, PowerState, Purpose
 
@@ -212,19 +214,14 @@ def swarm_check(host: HostSpec, node: Node | None, why: str = "", moved: str = "
         return Check(Code.NO_ANSWER if why else Code.ABSENT, False, why or "no node in the swarm")
     role = "leader" if node.leader else node.role.value
     wanted = Role.MANAGER if host.is_manager else Role.WORKER
-    pairs = ((node.state, "ready"), (node.availability, host.availability.value))
-    if wrong := [pair for pair in pairs if pair[0] != pair[1]]:
-        seen, lacks = (" and ".join(words) for words in zip(*wrong, strict=True))
-        usual = " (normal for a minute after a leader election)" if node.state == "unknown" else ""
-        detail = f"its node is {seen}, wanted {lacks}{usual}"
+    findings = check_node(NodeFacts(node, host.availability.value, wanted))
+    if fault := next((finding for finding in findings if finding.severity is Severity.FAULT), None):
+        if fault.code not in ("node-not-ready", "node-availability"):
+            states = {"node-role": f"wanted as {wanted.value}", "manager-unreachable": "unreachable"}
+            return faulty(role, states.get(fault.code, fault.code), str(fault.symptom))
         is_excluded = node.availability not in ("active", host.availability.value)
         cause = Code.RUNS_NO_TASKS if is_excluded else "other availability" if node.ready else "not ready"
-        return Check(f"{role}, {node.state}, {node.availability}", False, detail, cause=cause)
-    if node.role is not wanted:
-        lacks = f"its node is {node.role.value}, wanted {wanted.value}"
-        return faulty(role, f"wanted as {wanted.value}", lacks)
-    if node.role is Role.MANAGER and not node.reachable:
-        return faulty(role, "unreachable", "the leader does not reach its node")
+        return Check(f"{role}, {node.state}, {node.availability}", False, str(fault.symptom), cause=cause)
     if moved:
         return faulty(role, "other address", f"its node {moved}", _JOIN_AGAIN[node.role])
     return Check(role, True, f"node {node.id}")
