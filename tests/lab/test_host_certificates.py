@@ -188,7 +188,7 @@ def test_the_update_closes_it_without_an_outage(stack: LabStack, user: ssl.SSLCo
     stored = stack.ssh("n2", files)
 
     with polling(stack) as served:
-        Person(stack).follow("metalswarm status")
+        Person(stack).cure("metalswarm status", steps=1)
     assert len(served) > 10
     assert all(served)
 
