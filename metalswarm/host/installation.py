@@ -98,9 +98,6 @@ def install_program(ctx: Context, ssh: Ssh, program: HostProgram) -> None:
         ssh.write_all(files_of(program))
     for unit in program.running:
         ensure_active(ssh, unit, deadline=deadline, restarted=program.restarts)
-    if program.python:
-        # Hosts that were set up by version 0.6 or earlier have the modules unpacked.
-        ssh.run(["rm", "-rf", "--", f"{program.directory}/metalswarm"])
 
 
 def remove_program(ctx: Context, ssh: Ssh, program: HostProgram) -> None:

@@ -1,4 +1,4 @@
-"""Python programs for hosts: a module with everything that it imports from Metalswarm, as one zip archive."""
+"""Python programs for hosts: a module with everything that it imports from Metalswarm."""
 
 import ast
 import io
@@ -9,8 +9,9 @@ from functools import cache, cached_property
 from importlib.util import resolve_name
 from pathlib import Path
 
+from metalswarm.paths import is_dir
+
 _ROOT = Path(__file__).parents[2]
-_ARCHIVE = "program.zip"
 
 
 @dataclass(frozen=True)
@@ -25,25 +26,24 @@ class PythonProgram:
 
     @cached_property
     def sources(self) -> dict[str, str]:
-        """Texts by their paths in the archive. A package's `__init__.py` is empty unless the program uses its names."""
+        """Texts by their relative paths. A package's `__init__.py` is empty unless the program uses its names."""
         paths = {*map(_source_path, _with_imported(self.module))}
         paths |= {path.relative_to(_ROOT) for pattern in self.data for path in _ROOT.glob(f"metalswarm/{pattern}")}
         packages = {f"{package}/__init__.py": "" for path in paths for package in path.parents[:-1]}
-        return packages | {str(path): (_ROOT / path).read_text("utf-8") for path in paths}
+        texts = packages | {str(path): (_ROOT / path).read_text("utf-8") for path in paths}
+        return dict(sorted(texts.items())) | {"__main__.py": f"from {self.module} import main\n\nmain()\n"}
 
     @cached_property
     def archive(self) -> bytes:
         """Content of a file that `python3 FILE` runs."""
-        return pack({**self.sources, "__main__.py": self._call})
+        return pack(self.sources)
 
-    def files_in(self, directory: str) -> dict[str, bytes | str]:
-        """Return the contents, by path, for `python3 -IS DIRECTORY`. The program may keep its data there too."""
-        launcher = f'import sys\n\nsys.path[0] += "/{_ARCHIVE}"\n{self._call}'
-        return {f"{directory}/{_ARCHIVE}": self.archive, f"{directory}/__main__.py": launcher}
+    def files_in(self, directory: str) -> dict[str, str]:
+        """Return the texts, by path, for `python3 -IS DIRECTORY`. The program may keep its data there too.
 
-    @property
-    def _call(self) -> str:
-        return f"from {self.module} import main\n\nmain()\n"
+        Python keeps no bytecode for an archive, which would double the cost of a timer that starts every ten seconds.
+        """
+        return {f"{directory}/{path}": text for path, text in self.sources.items()}
 
 
 def pack(texts: Mapping[str, str]) -> bytes:
@@ -93,9 +93,9 @@ def _imported_in(node: ast.AST, package: str) -> Iterator[str]:
 def _is_module(name: str) -> bool:
     """Compare with the directory's entries, because macOS would find `service.py` for the class `Service`."""
     path = _ROOT.joinpath(*name.split("."))
-    return path.parent.is_dir() and any(entry.name in (path.name, f"{path.name}.py") for entry in path.parent.iterdir())
+    return is_dir(path.parent) and any(entry.name in (path.name, f"{path.name}.py") for entry in path.parent.iterdir())
 
 
 def _source_path(module: str) -> Path:
     path = Path(*module.split("."))
-    return path / "__init__.py" if (_ROOT / path).is_dir() else path.with_suffix(".py")
+    return path / "__init__.py" if is_dir(_ROOT / path) else path.with_suffix(".py")

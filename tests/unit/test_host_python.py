@@ -19,7 +19,8 @@ SENT_AS_TEXT = ("metalswarm.ssh.udp_relay", "metalswarm.features.notify.webhook"
 
 
 def modules_of(*programs):
-    return {name: text for program in programs for name, text in program.sources.items() if name[-3:] == ".py" and text}
+    sources = (source for program in programs for source in program.sources.items())
+    return {name: text for name, text in sources if name.endswith(".py") and name != "__main__.py" and text}
 
 
 def modules_on_hosts():

@@ -1,13 +1,11 @@
 """A manager's Docker socket and files for the real programs of the timers. Tests play the part of the nodes."""
 
-import io
 import json
 import os
 import re
 import subprocess
 import tempfile
 import threading
-import zipfile
 from datetime import UTC, datetime
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path
@@ -17,7 +15,6 @@ import pytest
 
 from metalswarm.cluster.scheduled_job import scheduled_jobs
 from metalswarm.features.timers.engine import Engine
-from metalswarm.host.python_program import pack
 from metalswarm.model.labels import SCHEDULE_LABEL
 from metalswarm.model.node import Node
 from metalswarm.model.service import Service
@@ -64,20 +61,12 @@ class World:
 
     def run_installed(self, program):
         """Run the files that a host gets with the command of their unit, and return the output."""
-        for path, content in program.contents.items():
-            if isinstance(content, str):
-                self.write(path, content)
-            else:
-                self.write(path, "").write_bytes(self._with_own_root(content))
+        for path, text in program.contents.items():
+            self.write(path, re.sub('"(?=/(run|var)/)', f'"{self.root}', text) if path.endswith(".py") else text)
         flags, folder = "".join(program.units.values()).split("python3 ")[1].split()[:2]
         done = subprocess.run([HOST_PYTHON, flags, f"{self.root}{folder}"], capture_output=True, text=True)
         assert (done.returncode, done.stderr) == (0, "")
         return done.stdout
-
-    def _with_own_root(self, content):
-        archive = zipfile.ZipFile(io.BytesIO(content))
-        texts = {name: archive.read(name).decode() for name in archive.namelist()}
-        return pack({name: re.sub('"(?=/(run|var)/)', f'"{self.root}', text) for name, text in texts.items()})
 
     def deploy(self, name, schedule="", *, replicas=0, **template):
         if schedule:

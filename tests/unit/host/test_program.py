@@ -100,13 +100,13 @@ def test_a_remover_runs_after_the_units_have_stopped_and_finds_its_files(host):
     assert (host.events[1:], host.read(SETTINGS)) == (["remove"], b"hunter2")
 
 
-def test_an_archive_replaces_unpacked_modules_and_keeps_the_data(host):
+def test_a_new_version_replaces_the_modules_and_keeps_the_data(host):
     unpacked = "/var/lib/tool/metalswarm/masking.py"
     for path in (unpacked, DATA):
         host.write(path, "earlier")
     program = replace(PROGRAM, python=PythonProgram("metalswarm.masking"))
     install_program(CTX, host, program)
-    assert host.read_all(unpacked, DATA) == [None, b"earlier"]
+    assert host.read_all(unpacked, DATA) == [program.contents[unpacked].encode(), b"earlier"]
     assert observe_program(host, program) == ProgramState(True)
 
 

@@ -52,14 +52,17 @@ def program(tmp_path, monkeypatch):
 
 def test_every_form_of_import_is_followed_except_one_for_type_checkers(program):
     packed = {name.removeprefix("metalswarm/") for name in program.sources}
-    assert packed == PACKAGE.keys() - {"unused.py", "shapes/circle.py"}
+    assert packed == PACKAGE.keys() - {"unused.py", "shapes/circle.py"} | {"__main__.py"}
 
 
-def test_an_installed_program_ignores_unpacked_modules_and_learns_its_directory(program, tmp_path):
-    for path, content in program.files_in(str(tmp_path)).items():
-        Path(path).write_bytes(content.encode() if isinstance(content, str) else content)
-    output = subprocess.check_output([HOST_PYTHON, "-IS", tmp_path, "go"], text=True)
-    assert output == f"sibling late round 4 {tmp_path} go\n"
+def test_an_installed_program_learns_its_directory_and_keeps_its_bytecode(program, tmp_path):
+    home = tmp_path / "installed"
+    for path, text in program.files_in(str(home)).items():
+        Path(path).parent.mkdir(parents=True, exist_ok=True)
+        Path(path).write_text(text)
+    output = subprocess.check_output([HOST_PYTHON, "-IS", home, "go"], text=True)
+    assert output == f"sibling late round 4 {home} go\n"
+    assert list(home.glob("metalswarm/tool/__pycache__/start.*.pyc"))
 
 
 def test_the_same_texts_give_the_same_bytes_in_any_order():

@@ -169,8 +169,9 @@ class Manager:
             docker_socket=str(cluster.folder / "docker.sock"),
         )
         self.home.mkdir(parents=True, exist_ok=True)
-        for path, content in PYTHON.files_in(str(self.home)).items():
-            Path(path).write_bytes(content.encode() if isinstance(content, str) else content)
+        for path, text in PYTHON.files_in(str(self.home)).items():
+            Path(path).parent.mkdir(parents=True, exist_ok=True)
+            Path(path).write_text(text)
         (self.home / "token").write_text(f"X-Consul-Token: {cluster.token(https=True)}\n")
         self._command = [HOST_PYTHON, "-IS", str(self.home)]
         self.timer, self._proxy = cluster.enter_context(ExitStack()), cluster.enter_context(ExitStack())
