@@ -87,7 +87,8 @@ def test_a_new_container_starts_only_after_the_old_one_has_ended():
         )
 
         stack.ssh("n2", f"rm {PATH}")
-        assert f"{PATH} is missing" in stack.metalswarm("status", "--stack", "dev").stdout
+        said = " ".join(stack.metalswarm("status", "--stack", "dev").stdout.split())
+        assert "guard of bound volumes: none; wanted: installed" in said
         interrupt_network(db)
         await_containers(db, 4, "db")
         assert len(turns(db, "db")) > 4, "without the wrapper, this outage gives two writers"

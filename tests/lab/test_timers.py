@@ -12,7 +12,14 @@ from tests.waiting import wait_for
 from tests.webhook import Webhook
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("metalswarm/features/schedules", "metalswarm/features/notify", "metalswarm/features/timers")
+COVERS = (
+    "metalswarm/features/schedules",
+    "metalswarm/features/notify",
+    "metalswarm/features/timers",
+    "metalswarm/host/installation.py",
+    "metalswarm/host/python_program.py",
+    "metalswarm/model",
+)
 
 HOSTS, DATA = ("n1", "n2", "n3"), "/var/lib/docker/volumes/shop_data/_data"
 # Files in the volume keep a run of `report` from ending, and let one of `yearly` pass.
