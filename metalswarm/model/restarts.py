@@ -138,14 +138,8 @@ def find_crash_loop(service: Service, swarm: Snapshot, now: float) -> CrashLoop 
 
 def _last_cure(service: Service, swarm: Snapshot) -> str:
     """Return when a service has last changed, or another server of its stack, such as the database, has come back."""
-    times = [service.changed_at]
-    siblings = (other for other in swarm.services if other.stack == service.stack != "" and other.id != service.id)
-    servers = (sibling for sibling in siblings if not sibling.is_meant_to_end)
-    for *earlier, newest in replica_histories(task for server in servers for task in swarm.tasks_of(server.name)):
-        ended_by_itself = bool(earlier) and earlier[-1].state in ("failed", "complete")
-        if newest.state == "running" and not ended_by_itself:
-            times.append(newest.changed)
-    return max(times)
+    returns = swarm.returns_by_stack.get(service.stack, {}) if service.stack else {}
+    return max([service.changed_at, *(time for id_, time in returns.items() if id_ != service.id)])
 
 
 def _may_be_reboot(failed: Task, swarm: Snapshot) -> bool:

@@ -202,6 +202,16 @@ class Service:
         return self.is_job or self._restart_condition == "none" or self._has_long_delay
 
     @property
+    def is_server(self) -> bool:
+        """True if its tasks should keep running. With `on-failure`, a long delay only follows a crash."""
+        return not (self.is_job or self._restart_condition == "none" or self.is_periodic)
+
+    @property
+    def may_rest(self) -> bool:
+        """True if it lacks nothing while its last task has completed."""
+        return self._restart_condition != "any" or self._has_long_delay
+
+    @property
     def is_periodic(self) -> bool:
         """True if its restart delay is its schedule."""
         return self._restart_condition == "any" and self._has_long_delay

@@ -8,7 +8,7 @@ from functools import cached_property
 
 from metalswarm.model.node import Node
 from metalswarm.model.service import Service
-from metalswarm.model.task import Task, tasks_by_service
+from metalswarm.model.task import Task, replica_histories, tasks_by_service
 from metalswarm.model.volume import Binding
 
 
@@ -31,6 +31,18 @@ class Snapshot:
     def tasks_of(self, name: str) -> Sequence[Task]:
         """Return the tasks of a service, the newest last; none for a service that is gone."""
         return self._tasks.get(self.by_name[name].id, ()) if name in self.by_name else ()
+
+    @cached_property
+    def returns_by_stack(self) -> Mapping[str, Mapping[str, str]]:
+        """Time at which each server last started after a release or the absence of a host, by stack and service ID."""
+        returns: dict[str, dict[str, str]] = {}
+        for server in (service for service in self.services if service.is_server):
+            for *earlier, newest in replica_histories(self.tasks_of(server.name)):
+                ended_by_itself = bool(earlier) and earlier[-1].state in ("failed", "complete")
+                if newest.state == "running" and not ended_by_itself:
+                    times = returns.setdefault(server.stack, {})
+                    times[server.id] = max(times.get(server.id, ""), newest.changed)
+        return returns
 
     @cached_property
     def node_hosts(self) -> Mapping[str, str]:

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import ClusterError
@@ -52,7 +53,7 @@ class Listing(Snapshot):
     def read(cls, manager: DockerApi) -> Listing:
         return cls(sorted(manager.services(), key=lambda service: service.name), manager.all_tasks(), manager.nodes())
 
-    @property
+    @cached_property
     def down(self) -> set[str]:
         """Hosts whose node is down."""
         return {*self.node_hosts.values()} - {node.host for node in self.nodes if not node.down}

@@ -92,10 +92,14 @@ def _of_service(service: Service, tasks: Sequence[Task], swarm: Snapshot, now: i
     if loop := find_crash_loop(service, swarm, now):
         text = f"{subject} keeps restarting: {_task_error(loop.cause)}"
         return {subject: Fault(text, _PATIENCE, _show_output(service.name))}
-    if any(task.is_serving for task in tasks) or examine_service(service, tasks, swarm.nodes).running:
+    state = examine_service(service, tasks, swarm.nodes)
+    if state.phase is Phase.FAILS and state.cause and 0 < state.running < state.wanted:
+        return {subject: Fault(f"{subject} keeps restarting: {_task_error(state.cause)}", _PATIENCE)}
+    states = [task.state for task in tasks if task.wanted != "ready"]
+    if any(task.is_serving for task in tasks) or (service.may_rest and states[-1:] == ["complete"]):
         return {}
-    if state := _planned_state(service, tasks, swarm, now):
-        return planned(subject, state)
+    if work := _planned_state(service, tasks, swarm, now):
+        return planned(subject, work)
     return {subject: Fault(f"{subject} is down: {_task_error(cause_of(tasks))}", _PATIENCE)}
 
 

@@ -98,7 +98,7 @@ def _read_serving(manager: DockerApi, tasks: Collection[Task]) -> dict[str, Serv
         return {}
     ids = {task.service for task in tasks}
     own = (service for service in manager.services() if service.id in ids)
-    services = {service.id: service for service in own if not service.is_meant_to_end}
+    services = {service.id: service for service in own if service.is_server}
     return {task.id: services[task.service] for task in manager.service_tasks(services) if task.is_serving}
 
 

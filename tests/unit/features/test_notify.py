@@ -163,6 +163,24 @@ def test_a_migration_that_never_ends_is_reported(world, watch):
     assert "job migrate has been unfinished for over an hour" in line
 
 
+def test_a_server_that_has_used_up_its_restarts_with_exit_code_0_is_down(world, watch):
+    world.deploy("web", replicas=1, RestartPolicy={"Condition": "any", "MaxAttempts": 3})
+    world.end_task()
+    (line,) = watch()
+    assert "service web is down" in line
+
+
+def test_a_replica_that_is_always_rejected_is_reported_while_another_serves(world, watch):
+    world.deploy("web", replicas=2)
+    for _ in range(4):
+        world.now += 5
+        world.add_task("web", "rejected", error="invalid mount config", wanted="shutdown")
+        world.tasks[-1]["Slot"] = 2
+    (line,) = watch()
+    assert "service web" in line
+    assert "invalid mount config" in line
+
+
 def test_the_trial_of_a_release_is_no_outage(world, watch):
     world.deploy("web-trial", replicas=1)
     world.services["web-trial"]["Spec"]["Labels"]["metalswarm.trial"] = "web"

@@ -108,3 +108,9 @@ def test_a_service_keeps_the_digest_that_states_have_stored(kind):
     labels, mode, template = SPECS[kind]
     service = Service("id", {"Name": "shop_web", "Labels": labels, "Mode": mode, "TaskTemplate": template})
     assert digest_service(service, b"seed").startswith(STORED_DIGESTS[kind])
+
+
+@pytest.mark.parametrize(("condition", "is_server"), [("on-failure", True), ("any", False), ("none", False)])
+def test_a_long_delay_after_crashes_leaves_a_service_under_supervision(condition, is_server):
+    template = {"RestartPolicy": {"Condition": condition, "Delay": 60 * 10**9}}
+    assert Service("web", {"Name": "web", "TaskTemplate": template}).is_server is is_server
