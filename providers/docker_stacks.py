@@ -16,6 +16,7 @@ from metalswarm.cluster.diff import plain
 from metalswarm.compose.previews.first_start import databases_in
 from metalswarm.compose.previews.handovers import describe_handovers
 from metalswarm.compose.previews.image_data import describe_unasked_images
+from metalswarm.compose.remarks import read_remark
 from metalswarm.deployment.record import Record, plans_in, services_in, stack_of, with_consul_in
 from metalswarm.deployment.refusals import LastStacks
 from metalswarm.deployment.stopped import describe_retry, describe_stopped, retried_in
@@ -28,7 +29,7 @@ from metalswarm.volumes.previews.announce import describe_binding
 
 
 class DockerStacksProvider(HostResource):
-    quiet = ("plan", "notes", "new_passwords")
+    quiet = ("plan", "findings", "new_passwords")
     may_be_begun = True
     starts_with_host = True
 
@@ -41,7 +42,7 @@ class DockerStacksProvider(HostResource):
 
     def check(self, olds: dict[str, Any], news: dict[str, Any]) -> CheckResult:
         last, now = plans_in(olds or {}), plans_in(news)
-        process.preview.note_stacks(str(news["cluster"]), last, now, tuple(plain(news["notes"])))
+        process.preview.note_stacks(str(news["cluster"]), last, now, map(read_remark, plain(news).get("findings", ())))
         return super().check(olds, news)
 
     def validate(self, olds: dict[str, Any], news: dict[str, Any]) -> list[CheckFailure]:
@@ -172,7 +173,7 @@ class DockerStacksProvider(HostResource):
 
 
 class DockerStacks(Resource, module="metalswarm", name="DockerStacks"):
-    """Inputs: `stacks` (a digest of the files of each), `plan`, `notes` and `new_passwords` for the preview.
+    """Inputs: `stacks` (a digest of the files of each), `plan`, `findings` and `new_passwords` for the preview.
 
     Outputs: `deployed` and `services`, digests of the services after the last update and at the last refresh;
     `unsettled`, volumes whose binding needs a repair; `leftovers`, services of earlier updates that are back; `marked`,

@@ -18,6 +18,7 @@ from metalswarm.compose.syntax.names import secret_name
 from metalswarm.errors import SettingsError
 from metalswarm.features.backups.login import check_logins
 from metalswarm.features.timer_inputs import has_schedules, with_timers
+from metalswarm.model.finding import Finding
 from metalswarm.runtime.command.cli_process import may_update
 from metalswarm.runtime.command.selected import for_stack
 from metalswarm.runtime.program.emptied import hosts_registered
@@ -103,13 +104,13 @@ class StackSecrets(dict[str, tuple[str, str]]):
     :ivar stacks: digest of each stack.
     :ivar logins: digest of the logins of registries; empty without any.
     :ivar plan: settings of all stacks for the preview.
-    :ivar notes: lines for the preview.
+    :ivar findings: notes and warnings for the preview.
     """
 
     stacks: Mapping[str, str]
     logins: str
     plan: Mapping[str, Any]
-    notes: tuple[str, ...]
+    findings: tuple[Finding, ...]
     has_schedules: bool = False
 
     @classmethod
@@ -118,7 +119,7 @@ class StackSecrets(dict[str, tuple[str, str]]):
         found = cls({name: (secret_name(name, value.encode(), seed), value) for name, value in values.items()})
         prepared = _prepare(fleet, cluster, values, OutputCache(seed))
         found.stacks, found.plan = prepared.digests(seed), prepared.plan(seed)
-        found.notes = prepared.notes
+        found.findings = prepared.findings
         found.has_schedules = any(map(has_schedules, prepared.sources))
         found.logins = digest_logins(fleet.registries, credentials)
         return found
@@ -148,7 +149,8 @@ def stacks_inputs(cluster: ClusterSpec, fleet: Fleet, secrets: Secrets) -> dict[
     found = secrets if isinstance(secrets, StackSecrets) else read_secrets(fleet)[cluster.id]
     assert isinstance(found, StackSecrets)
     # As text, because the engine would make floats of whole numbers.
-    shown = {"plan": json.dumps(found.plan, sort_keys=True), "notes": list(found.notes)}
+    shown: dict[str, Any] = {"plan": json.dumps(found.plan, sort_keys=True)}
+    shown["findings"] = [finding.to_dict() for finding in found.findings]
     if fleet.limits.new_passwords:
         shown["new_passwords"] = list(fleet.limits.new_passwords)
     # Services keep the login with which their hosts download images.

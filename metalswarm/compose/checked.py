@@ -122,7 +122,7 @@ class CheckedService(ServiceSettings):
 class CheckedCluster:
     """The Docker stacks of a cluster, as `check_services` in `checks.py` of a host feature gets them.
 
-    That function adds its refusals to `problems`, and yields warnings, which `validate` and every preview show.
+    That function adds its refusals to `problems`, and yields the findings of :mod:`metalswarm.compose.remarks`.
     """
 
     fleet: Fleet

@@ -1,7 +1,7 @@
 """Docker stacks of a cluster, read and checked before anything is deployed."""
 
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
 from typing import Any
@@ -15,6 +15,7 @@ from metalswarm.compose.previews.notes import find_harms, find_notes
 from metalswarm.compose.previews.plan import plan_stack
 from metalswarm.compose.previews.sites import plan_sites
 from metalswarm.compose.previews.unasked import reading_facts
+from metalswarm.compose.remarks import stack_note, subject_of
 from metalswarm.compose.services.image_volumes import Names, with_image_volumes
 from metalswarm.compose.services.routes import with_routes
 from metalswarm.compose.services.safe_updates import with_defaults
@@ -24,6 +25,7 @@ from metalswarm.compose.stacks import read_sources
 from metalswarm.compose.syntax.document import entries
 from metalswarm.compose.translating.adaptation import adapt_normal_form
 from metalswarm.errors import SettingsError
+from metalswarm.model.finding import Finding
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import Fleet
 
@@ -35,13 +37,13 @@ class Prepared:
     :ivar written: result of `docker stack config` by stack; empty if it was not asked.
     :ivar image_volumes: those that are known.
     :ivar harms: settings that would do harm, each with its cure.
-    :ivar notes: lines about what Swarm ignores. Each begins with the name of its stack.
+    :ivar findings: notes and warnings, such as what Swarm ignores.
     """
 
     sources: tuple[Source, ...] = ()
     harms: tuple[str, ...] = field(default=(), kw_only=True)
     written: Mapping[str, Mapping[str, Any]] = field(default_factory=dict, repr=False)
-    notes: tuple[str, ...] = ()
+    findings: tuple[Finding, ...] = ()
     image_volumes: Names = field(default_factory=dict)
 
     @cached_property
@@ -52,6 +54,11 @@ class Prepared:
             for source in self.sources
             if (written := self.written.get(source.name)) is not None
         }
+
+    @property
+    def notes(self) -> tuple[str, ...]:
+        """Lines of all findings."""
+        return tuple(finding.text for finding in self.findings)
 
     def refuse_harms(self) -> None:
         """Call this before an update. A refresh, a destroy and the commands work with such settings.
@@ -99,7 +106,7 @@ def prepare_stacks(
     problems = Problems()
     sources, normal = _normal_forms(read_sources(fleet, cluster, root, values, outputs), normalise, problems)
     normal = with_routes(sources, normal)
-    unplaced = check_stacks(fleet, cluster, sources, normal, problems)
+    checked = check_stacks(fleet, cluster, sources, normal, problems)
     for source in sources:
         if source.consul and source.name in normal:
             check_access(fleet.clusters[cluster].name, source.name, source.consul, normal[source.name], problems)
@@ -107,14 +114,12 @@ def prepare_stacks(
             problems.lines.append(source.unread)
     problems.raise_if_any()
     normal = {name: with_idle_jobs(document) for name, document in normal.items()}
-    notes = []
-    for source in sources:
-        notes += [*source.notes, *(find_notes(source, normal[source.name]) if source.name in normal else ())]
+    notes = [note for source in sources for note in _notes_about(source, normal)]
     problems.harms.lines += (_masked(harm, sources) for name in normal for harm in find_harms(name, normal[name]))
     normal |= {
         one.name: with_consul(one.name, one.consul, normal[one.name]) for one in sources if one.consul and normal
     }
-    shown = tuple(_masked(note, sources) for note in (*notes, *unplaced))
+    shown = tuple(_masked(note, sources) for note in (*notes, *checked))
     return Prepared(sources, normal, shown, harms=tuple(problems.harms.lines))
 
 
@@ -139,7 +144,16 @@ def _normal_forms(
     return tuple(adapted.values()), normal
 
 
-def _masked(note: str, sources: Sequence[Source]) -> str:
-    """Return a note without the values from `.env` of its stack, because the state keeps it."""
-    stack, _, text = note.partition(": ")
-    return next((f"{stack}: {one.masked(text)}" for one in sources if one.name == stack and one.read_as), note)
+def _notes_about(source: Source, normal: Mapping[str, Mapping[str, Any]]) -> Iterator[Finding]:
+    yield from (stack_note("translation", source.name, text) for text in source.notes)
+    if source.name in normal:
+        yield from find_notes(source, normal[source.name])
+
+
+def _masked(finding: Finding, sources: Sequence[Source]) -> Finding:
+    """Return a finding without the values from `.env` of its stack, because the state keeps it."""
+    for source in sources:
+        if source.read_as and finding.subject == subject_of(source.name):
+            name = f"{source.name}: "  # it stays, also if a value equals it
+            return replace(finding, text=name + source.masked(finding.text.removeprefix(name)))
+    return finding

@@ -11,6 +11,7 @@ from metalswarm.compose.previews.changes import Plans, StacksUpdate
 from metalswarm.compose.previews.first_start import databases_in
 from metalswarm.compose.previews.image_data import with_image_data
 from metalswarm.compose.previews.recorded import recorded_services
+from metalswarm.compose.remarks import subject_of
 from metalswarm.compose.services.image_volumes import Names
 
 _Props = Mapping[str, Any]
@@ -257,7 +258,7 @@ def _leaving_alone(update: StacksUpdate, stacks: Collection[str]) -> StacksUpdat
         update,
         last={**update.last, **unchanged},
         now={**update.now, **unchanged},
-        notes=tuple(note for note in update.notes if note.partition(":")[0] not in stacks),
+        findings=tuple(finding for finding in update.findings if finding.subject not in map(subject_of, stacks)),
         drifted=others(update.drifted),
         tried=others(update.tried or ()),
         unfinished={name: images for name, images in update.unfinished.items() if name not in stacks},

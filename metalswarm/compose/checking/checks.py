@@ -15,6 +15,7 @@ from metalswarm.compose.checking.log_checks import check_log_options
 from metalswarm.compose.checking.overlay_size import check_overlay_sizes
 from metalswarm.compose.consul import PREFIX_VARIABLE, lacks_access, unset_variables
 from metalswarm.compose.generated.proxy import is_traefik
+from metalswarm.compose.remarks import stack_note
 from metalswarm.compose.services.min_replicas import check_minimum
 from metalswarm.compose.source import Source
 from metalswarm.compose.syntax.constraints import facts_of
@@ -22,6 +23,7 @@ from metalswarm.compose.syntax.names import HTTPS
 from metalswarm.compose.syntax.objects import object_name
 from metalswarm.compose.translating.project_notes import PASSWORD, password_cure
 from metalswarm.model.constraints import Constraint
+from metalswarm.model.finding import Finding
 from metalswarm.model.labels import DOMAIN
 from metalswarm.settings.checking.checks import ports_in_use
 from metalswarm.settings.checking.networks import overlays, parse_address
@@ -39,18 +41,18 @@ def check_stacks(
     sources: Sequence[Source],
     normal: Mapping[str, Mapping[str, Any]],
     problems: Problems,
-) -> list[str]:
+) -> list[Finding]:
     """Add the problems in the Docker stacks of a cluster, between them, and between them and its hosts.
 
     :param cluster: its id.
     :param normal: results of `docker stack config` by stack. Of a stack without one, only the files are checked.
-    :returns: notes about services that may run nowhere.
+    :returns: notes and warnings.
     """
     spec, hosts = fleet.clusters[cluster], tuple(fleet.members(cluster))
     stacks = [CheckedStack(source, normal.get(source.name) or {}, problems) for source in sources]
     facts = {host.name: facts_of(host) for host in hosts}
     services = [CheckedService(stack, name, one, facts) for stack in stacks for name, one in stack.services.items()]
-    notes: list[str] = []
+    notes: list[Finding] = []
     for stack in stacks:
         check_files(stack)
         check_objects(stack)
@@ -64,7 +66,8 @@ def check_stacks(
         check_shared_data(service)
         notes += check_minimum(service)
         if label := _awaited_label(service):
-            notes.append(f"{service.stack.name}: {service.name} runs on no host until one gets the label {label}")
+            text = f"{service.name} runs on no host until one gets the label {label}"
+            notes.append(stack_note("awaited-label", service.stack.name, text))
         elif _check_constraints(service):
             _check_room(service)
     # A container manager without nodes on the hosts is one of these stacks.

@@ -3,8 +3,10 @@
 from collections.abc import Sequence
 
 from metalswarm.compose.checked import CheckedService, CheckedStack
+from metalswarm.compose.remarks import stack_note
 from metalswarm.compose.services.routes import NETWORK
 from metalswarm.compose.syntax.objects import object_name
+from metalswarm.model.finding import Finding
 from metalswarm.settings.sections.swarm import SwarmSpec
 from metalswarm.settings.spec import Availability, HostSpec, PowerState
 
@@ -14,7 +16,7 @@ _RESERVED = 3
 
 def check_overlay_sizes(
     stacks: Sequence[CheckedStack], services: Sequence[CheckedService], hosts: Sequence[HostSpec], swarm: SwarmSpec
-) -> list[str]:
+) -> list[Finding]:
     """Add a problem for each network that is too small. Return a note if the ingress network is.
 
     That is no problem, because the user may have created a larger ingress network.
@@ -45,10 +47,11 @@ def check_overlay_sizes(
     if not published or needed <= free:
         return []
     largest = max(published, key=lambda one: one.tasks)
-    return [
-        f"{largest.stack.name}: an ingress network of the default size has {free} addresses, and the nodes and the "
+    text = (
+        f"an ingress network of the default size has {free} addresses, and the nodes and the "
         f"services with published ports need {needed}. Publish the ports of {largest.name} with `mode: host`"
-    ]
+    )
+    return [stack_note("ingress-too-small", largest.stack.name, text)]
 
 
 def _refuse(stack: CheckedStack, name: str, known: str, what: str) -> None:

@@ -63,7 +63,7 @@ def proxy_stack(cluster: ClusterSpec, root: Path, values: Mapping[str, str], pro
         for number, certificate in enumerate(read_own_certificates(cluster, root, values, problems)):
             inputs[f"certificate-{number}"] = certificate.chain + certificate.key
             names = ", ".join(certificate.names)
-            notes.append(f"{HTTPS}: your certificate for {names} is served; it expires on {certificate.ends:%Y-%m-%d}")
+            notes.append(f"your certificate for {names} is served; it expires on {certificate.ends:%Y-%m-%d}")
     network: dict[str, Any] = {"name": NETWORK}
     if https.subnet:
         network["ipam"] = {"config": [{"subnet": https.subnet}]}

@@ -9,11 +9,13 @@ from metalswarm.actions import Action, Line, Verb, named
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.previews.recorded import recorded_service, recorded_services
 from metalswarm.compose.previews.sites import Site, describe_outage, describe_removal, sites_in
+from metalswarm.compose.remarks import subject_of
 from metalswarm.compose.services.min_replicas import describe_hosts, describe_recreation, plan_guard
 from metalswarm.compose.services.routes import NETWORK
 from metalswarm.compose.services.schedules import describe_schedule
 from metalswarm.compose.services.trials import plan_trial
 from metalswarm.compose.syntax.names import WORKLOADS
+from metalswarm.model.finding import Finding, Severity
 from metalswarm.model.labels import SCHEDULE_LABEL, STAYS_WITH
 from metalswarm.model.service import Service
 
@@ -39,7 +41,7 @@ class StacksUpdate:
     """Docker stacks of a cluster before and after an update.
 
     :ivar last: plans of the last update.
-    :ivar notes: of the prepared stacks. Of unchanged stacks, only warnings are shown.
+    :ivar findings: of the prepared stacks. Of unchanged stacks, only warnings are shown.
     :ivar registered: services that release 4067d1b created, if no stack was deployed since then.
     :ivar drifted: services that were changed or removed by hand.
     :ivar tried: services of deployments that did not finish; None if the last one did.
@@ -50,7 +52,7 @@ class StacksUpdate:
 
     last: Plans
     now: Plans
-    notes: tuple[str, ...] = ()
+    findings: tuple[Finding, ...] = ()
     registered: tuple[str, ...] = ()
     drifted: tuple[str, ...] = ()
     tried: tuple[str, ...] | None = None
@@ -146,7 +148,7 @@ class StacksUpdate:
             elif self._keeps_services(name):
                 text = f"stack {name} is deployed again, which undoes changes by hand, because its files have changed"
                 yield Line(text, may=named([f"{name}_*"], Verb.CREATE_SERVICE, Verb.UPDATE_SERVICE))
-        yield from (Line(note) for note in self.notes if self._shows(note))
+        yield from (Line(finding.text) for finding in self.findings if self._shows(finding))
 
     def _builds(self) -> Iterator[Line]:
         for stack in self.changed:
@@ -221,9 +223,8 @@ class StacksUpdate:
         services = self.now[stack]["services"]
         return self.last.get(stack, {}).get("services") == services and not services.keys() & {*self.recreated}
 
-    def _shows(self, note: str) -> bool:
-        stack = note.partition(":")[0]
-        return stack in self.changed or stack not in self.now or ": warning: " in note
+    def _shows(self, finding: Finding) -> bool:
+        return finding.severity > Severity.NOTE or finding.subject in map(subject_of, self.changed)
 
     def _upgrade(self) -> Iterator[Line]:
         """Describe what happens to the services of release 4067d1b."""

@@ -6,17 +6,17 @@ from typing import Any
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.consul import unset_variables
 from metalswarm.compose.deployment import IGNORED
+from metalswarm.compose.remarks import stack_note, stack_warning
 from metalswarm.compose.services.routes import is_routed
 from metalswarm.compose.services.safe_updates import needs_long_start
 from metalswarm.compose.services.stages import Dependencies
 from metalswarm.compose.services.volumes import ONE_HOST, Consumer, consumer_in, consumers_in, pin_of
 from metalswarm.compose.source import Source
 from metalswarm.compose.syntax.document import entries
-from metalswarm.compose.syntax.names import WARNING
 from metalswarm.compose.syntax.service import declared_services
 from metalswarm.model.checks import SwarmFinding, check_service
 from metalswarm.model.facts import ServiceFacts
-from metalswarm.model.finding import Severity
+from metalswarm.model.finding import Finding, Severity
 from metalswarm.model.labels import PINNED
 from metalswarm.model.snapshot import Snapshot
 
@@ -26,8 +26,8 @@ SILENTLY = ("tmpfs",)
 """Keys that Docker ignores without a word. Source: docker/cli, cli/compose/convert/service.go."""
 
 
-def find_notes(source: Source, normal: Mapping[str, Any]) -> Iterator[str]:
-    """Yield lines that begin with the name of the stack.
+def find_notes(source: Source, normal: Mapping[str, Any]) -> Iterator[Finding]:
+    """Yield the notes and warnings about one Docker stack.
 
     :param normal: result of `docker stack config`.
     """
@@ -40,18 +40,16 @@ def find_notes(source: Source, normal: Mapping[str, Any]) -> Iterator[str]:
             ignored.setdefault(key, []).append(name)
     if ignored:
         each = [f"{key} ({', '.join(services)})" for key, services in ignored.items()]
-        yield f"{source.name}: Swarm ignores {' and '.join(filter(None, (', '.join(each[:-1]), each[-1])))}"
+        listed = " and ".join(filter(None, (", ".join(each[:-1]), each[-1])))
+        yield stack_note("ignored-keys", source.name, f"Swarm ignores {listed}")
     for kind in ("secrets", "configs"):
         for name, entry in (normal.get(kind) or {}).items():
             if entry.get("external") and name not in source.secrets:
-                known = entry.get("name", name)
-                yield f"{source.name}: {kind.removesuffix('s')} {known} is external, so it must exist in the swarm"
-    notes = (
-        *_unset_variables(source, normal),
-        *_service_notes(source.name, normal),
-        *_long_starts(source, normal),
-    )
-    yield from (f"{source.name}: {note}" for note in notes)
+                text = f"{kind.removesuffix('s')} {entry.get('name', name)} is external, so it must exist in the swarm"
+                yield stack_note("external-object", source.name, text)
+    yield from (stack_note("unset-variables", source.name, text) for text in _unset_variables(source, normal))
+    yield from _service_notes(source.name, normal)
+    yield from (stack_note("long-start", source.name, text) for text in _long_starts(source, normal))
 
 
 def _unset_variables(source: Source, normal: Mapping[str, Any]) -> Iterator[str]:
@@ -78,14 +76,16 @@ def _long_starts(source: Source, normal: Mapping[str, Any]) -> Iterator[str]:
 def find_harms(stack: str, normal: Mapping[str, Any]) -> Iterator[str]:
     """Yield a line for each fault of a declared service, which refuses the update."""
     for name, _, findings in _check_declared(stack, normal):
-        yield from (f"{stack}: {_as_line(name, finding)}" for finding in findings if finding.severity is Severity.FAULT)
+        faults = (finding for finding in findings if finding.severity is Severity.FAULT)
+        yield from (f"{stack}: {_sentences(name, fault)}" for fault in faults)
 
 
-def _service_notes(stack: str, normal: Mapping[str, Any]) -> Iterator[str]:
+def _service_notes(stack: str, normal: Mapping[str, Any]) -> Iterator[Finding]:
     for name, consumer, findings in _check_declared(stack, normal):
-        yield from (_as_line(name, finding) for finding in findings if finding.severity is not Severity.FAULT)
+        yield from (_as_note(stack, name, finding) for finding in findings if finding.severity is not Severity.FAULT)
         if pin_of(consumer.name) in consumer.written and consumer.obstacle:
-            yield f"the label {PINNED} has no effect on {name} ({consumer.obstacle})"
+            text = f"the label {PINNED} has no effect on {name} ({consumer.obstacle})"
+            yield stack_note("pin-without-effect", stack, text)
 
 
 def _check_declared(stack: str, normal: Mapping[str, Any]) -> Iterator[tuple[str, Consumer, list[SwarmFinding]]]:
@@ -100,9 +100,14 @@ def _loose_data(consumer: Consumer) -> Sequence[str]:
     return () if consumer.obstacle or any(map(ONE_HOST.match, consumer.constraints)) else consumer.other_data
 
 
-def _as_line(name: str, finding: SwarmFinding) -> str:
-    note, cure = f"{WARNING * (finding.severity is Severity.WARNING)}{name} {finding.symptom}", finding.next_step()
-    return f"{note}. {cure[0].upper()}{cure[1:]}" if cure else note
+def _as_note(stack: str, name: str, finding: SwarmFinding) -> Finding:
+    remark = stack_warning if finding.severity > Severity.NOTE else stack_note
+    return remark(finding.code, stack, _sentences(name, finding))
+
+
+def _sentences(name: str, finding: SwarmFinding) -> str:
+    text, cure = f"{name} {finding.symptom}", finding.next_step()
+    return f"{text}. {cure[0].upper()}{cure[1:]}" if cure else text
 
 
 def _ignores_restart(service: Mapping[str, Any]) -> bool:

@@ -109,7 +109,7 @@ def read_project(
     ]
     services = reading.document.get("services") or {}
     depends = {key: tuple(service.get("depends_on") or ()) for key, service in services.items()}
-    return replace(source, depends=depends, notes=tuple(f"{name}: {note}" for note in dict.fromkeys(notes)))
+    return replace(source, depends=depends, notes=tuple(dict.fromkeys(notes)))
 
 
 def _read_builds(result: Translated, project: _Project, workspace: Workspace, problems: Problems) -> tuple[Build, ...]:

@@ -4,8 +4,10 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from metalswarm.actions import Line
+from metalswarm.compose.remarks import stack_warning
 from metalswarm.compose.services.volumes import UPDATE_KEYS, exclusive_mounts, mounts_in
 from metalswarm.compose.syntax.service import declared_services
+from metalswarm.model.finding import Finding
 from metalswarm.model.labels import MIN_REPLICAS
 from metalswarm.model.volume import Mount
 
@@ -25,7 +27,7 @@ def healthy_replicas(count: int) -> str:
     return f"{count} healthy replica{'' if count == 1 else 's'}"
 
 
-def check_minimum(service: CheckedService) -> Iterator[str]:
+def check_minimum(service: CheckedService) -> Iterator[Finding]:
     """Refuse settings with which the minimum cannot be kept, and yield warnings."""
     if MIN_REPLICAS in (service.settings.get("labels") or {}):
         service.refuse(_PATH[1:], "is a label of the container", "the same label under `deploy.labels`")
@@ -39,9 +41,11 @@ def check_minimum(service: CheckedService) -> Iterator[str]:
     elif service.mode == "replicated":
         _check_replicas(service, minimum)
     elif service.tasks <= minimum:  # no refusal, because hosts may have been lost
-        yield (
-            f"{service.stack.name}: warning: {service.name} needs {healthy_replicas(minimum)} and has hosts for "
-            f"{service.tasks}, which blocks its releases and drains. Add a host, or lower {MIN_REPLICAS}"
+        yield stack_warning(
+            "minimum-without-hosts",
+            service.stack.name,
+            f"{service.name} needs {healthy_replicas(minimum)} and has hosts for "
+            f"{service.tasks}, which blocks its releases and drains. Add a host, or lower {MIN_REPLICAS}",
         )
     if minimum:
         mounts = mounts_in(service.stack.name, service.stack.normal, service.settings)

@@ -26,8 +26,6 @@ WORKLOADS = "workloads"
 _DIGITS = 10
 # Docker allows 64 characters.
 _LONGEST = 64 - _DIGITS - 1
-WARNING = "warning: "
-"""Beginning of a note that a preview shows also for an unchanged stack."""
 PROXY_DIRECTORY = "/var/lib/metalswarm-proxy"
 """Directory of a manager with Traefik's copy of the certificates."""
 

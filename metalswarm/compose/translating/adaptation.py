@@ -32,7 +32,7 @@ def adapt_normal_form(source: Source, normal: Mapping[str, Any]) -> tuple[Source
     result = Translated(source.name, normal, {}, document=copy.deepcopy(dict(normal)))
     written = result.document.get("services") or {}
     adapt_services(result, [Service(result, name, normal["services"][name], written[name]) for name in sorted(written)])
-    notes = (*source.notes, *(f"{source.name}: {note}" for note in result.notes))
+    notes = (*source.notes, *result.notes)
     adapted = replace(source, notes=notes, faults=(*source.faults, *result.faults), implied=tuple(result.implied))
     return adapted, result.document
 

@@ -7,6 +7,7 @@ from typing import Any
 from metalswarm.compose.checked import CheckedCluster, CheckedStack
 from metalswarm.compose.services.volumes import consumers_in, is_pin, mounts_in
 from metalswarm.compose.syntax.objects import object_name
+from metalswarm.model.finding import Finding
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import ClusterSpec
 from metalswarm.volumes.decisions.coverage import Gap, find_gaps
@@ -14,12 +15,16 @@ from metalswarm.volumes.decisions.coverage import Gap, find_gaps
 _TYPO = 0.85
 
 
-def check_services(checked: CheckedCluster) -> Iterable[str]:
+def check_services(checked: CheckedCluster) -> Iterable[Finding]:
     check_backup_names(checked.cluster, {stack.name: stack.normal for stack in checked.stacks}, checked.problems)
     backups = checked.cluster.backup.volumes
     if backups is None or checked.problems.lines:  # the gaps need valid values
         return ()
-    return [stack.source.masked(gap.note) for stack in checked.stacks for gap in _gaps(stack, backups.excluded)]
+    return [
+        Finding.warning("no-backup", f"service {gap.service}", stack.source.masked(gap.note))
+        for stack in checked.stacks
+        for gap in _gaps(stack, backups.excluded)
+    ]
 
 
 def _gaps(stack: CheckedStack, exclude: Collection[str]) -> Iterator[Gap]:

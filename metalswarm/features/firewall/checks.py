@@ -8,13 +8,14 @@ from collections.abc import Collection, Iterable, Iterator
 from metalswarm.compose.checked import CheckedCluster, CheckedService
 from metalswarm.features.firewall.published import Published, firewalls_of, name_hosts
 from metalswarm.features.firewall.spec import covers
+from metalswarm.model.finding import Finding
 from metalswarm.settings.spec import Fleet
 
 _Rule = tuple[str, tuple[str, ...]]
 """An entry like `5432/tcp`, and its sources."""
 
 
-def check_services(checked: CheckedCluster) -> Iterable[str]:
+def check_services(checked: CheckedCluster) -> Iterable[Finding]:
     firewalls = firewalls_of(checked.fleet, checked.cluster.id)
     rules = sorted({rule for firewall in firewalls.values() for rule in firewall.ports.items() if "all" not in rule[1]})
     found = [(service, port) for service in checked.services for port in _published(service)] if rules else []

@@ -4,9 +4,10 @@ from collections.abc import Iterator
 
 from metalswarm.compose.checked import CheckedCluster, CheckedService
 from metalswarm.features.floating.spec import candidates
+from metalswarm.model.finding import Finding
 
 
-def check_services(checked: CheckedCluster) -> Iterator[str]:
+def check_services(checked: CheckedCluster) -> Iterator[Finding]:
     """Warn of a port that is published only on hosts which cannot hold the address."""
     holders = candidates(checked.fleet, checked.cluster.id)
     if not holders:
@@ -17,10 +18,12 @@ def check_services(checked: CheckedCluster) -> Iterator[str]:
         serving = {host for service in publishers for host in _serving_hosts(service, port)}
         if serving and serving.isdisjoint(holders):
             pools = ", ".join(sorted({checked.fleet.hosts[host].pool for host in serving}))
-            yield (
+            yield Finding.warning(
+                "floating-port",
+                f"cluster {checked.cluster.name}",
                 f"port {port} does not answer at the floating address {spec.address}, because {publishers[0]} "
                 "publishes it only on hosts that cannot hold the address. "
-                f"Set `clusters.{checked.cluster.name}.floating.pools: [{pools}]` in the stack file"
+                f"Set `clusters.{checked.cluster.name}.floating.pools: [{pools}]` in the stack file",
             )
 
 

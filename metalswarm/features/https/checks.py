@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from itertools import permutations
 
 from metalswarm.compose.checked import CheckedCluster, CheckedService
+from metalswarm.compose.remarks import stack_note, stack_warning
 from metalswarm.compose.services.routes import (
     NETWORK,
     is_domain,
@@ -25,6 +26,7 @@ from metalswarm.features.https.program.settings import CHALLENGE_PORT, is_in_zon
 from metalswarm.features.https.proxy_checks import check_proxy
 from metalswarm.features.https.router_checks import certificates_of, check_routers
 from metalswarm.features.https.trusted_ranges import check_trusted_ranges
+from metalswarm.model.finding import Finding
 from metalswarm.model.labels import CERTIFICATES, DOMAIN
 from metalswarm.settings.sections.https import LETS_ENCRYPT, HttpsSpec
 
@@ -37,7 +39,7 @@ _SWITCH_OFF = f'`{_ENABLE}: "false"` in `deploy.labels`, which leaves the servic
 _NOT_IN_DEBIAN = ("acme-dns", "azure", "cloudflare")
 
 
-def check_services(checked: CheckedCluster) -> Iterator[str]:
+def check_services(checked: CheckedCluster) -> Iterator[Finding]:
     https = checked.cluster.https
     if https is None:
         _check_unserved_domains(checked)
@@ -58,9 +60,11 @@ def check_services(checked: CheckedCluster) -> Iterator[str]:
     check_trusted_ranges(checked, https, routed)
     yield from _closed_to_issuer(checked, https)
     if https.dns and https.dns.provider in _NOT_IN_DEBIAN and not https.lego:
-        yield (
+        yield Finding.warning(
+            "dns-provider-missing",
+            f"cluster {checked.cluster.name}",
             f"warning: Debian's lego lacks the provider {https.dns.provider}, so the update will stop on such "
-            f"managers. Name a download in `clusters.{checked.cluster.name}.https.lego`"
+            f"managers. Name a download in `clusters.{checked.cluster.name}.https.lego`",
         )
 
 
@@ -79,7 +83,7 @@ def _check_challenge_port(service: CheckedService, managers: Sequence[str]) -> N
             service.refuse(("ports",), "is in use by `https`", "a free port", value=CHALLENGE_PORT)
 
 
-def _check_unseen_labels(service: CheckedService) -> Iterator[str]:
+def _check_unseen_labels(service: CheckedService) -> Iterator[Finding]:
     of_containers, of_service = service.settings.get("labels") or {}, service_labels(service.settings)
     if DOMAIN in of_containers:
         service.refuse(("labels", DOMAIN), "has no effect on a container", "the same label in `deploy.labels`")
@@ -87,9 +91,10 @@ def _check_unseen_labels(service: CheckedService) -> Iterator[str]:
     switch = of_service.get(_ENABLE, "".join(switches)).lower()
     if switch in _OFF:
         if DOMAIN in of_service and not is_enabled(of_service):
-            yield (
-                f"{service.stack.name}: warning: the proxy does not serve the domain of {service.name}. "
-                f"Remove `{_ENABLE}` from its `deploy.labels`"
+            yield stack_warning(
+                "domain-unserved",
+                service.stack.name,
+                f"the proxy does not serve the domain of {service.name}. Remove `{_ENABLE}` from its `deploy.labels`",
             )
         return
     what, switch_on = "has Traefik labels that the proxy does not see", f'`{_ENABLE}: "true"`'
@@ -155,7 +160,7 @@ def _check_entry_points(service: CheckedService, https: HttpsSpec) -> None:
             service.refuse((*_LABELS, key), "is not an entry point of the proxy", allowed, value=value)
 
 
-def _certificates(service: CheckedService, cluster: str, https: HttpsSpec) -> Iterator[str]:
+def _certificates(service: CheckedService, cluster: str, https: HttpsSpec) -> Iterator[Finding]:
     domains = certificates_of(service)
     for domain in domains:
         if not (is_domain(domain) or is_wildcard(domain)):
@@ -167,14 +172,15 @@ def _certificates(service: CheckedService, cluster: str, https: HttpsSpec) -> It
             allowed = f"its zone in `{key}.zones`" if https.dns else f"a DNS provider in `{key}`"
             service.refuse((*_LABELS, label), "is a wildcard, which only DNS can validate", allowed, value=domain)
     if domains:
-        yield f"{service.stack.name}: {service.name} asks for HTTPS on {', '.join(domains)}"
+        text = f"{service.name} asks for HTTPS on {', '.join(domains)}"
+        yield stack_note("https-domains", service.stack.name, text)
 
 
 def _uses_dns(https: HttpsSpec, domain: str) -> bool:
     return https.dns is not None and is_in_zones(domain, https.dns.zones)
 
 
-def _closed_to_issuer(checked: CheckedCluster, https: HttpsSpec) -> Iterator[str]:
+def _closed_to_issuer(checked: CheckedCluster, https: HttpsSpec) -> Iterator[Finding]:
     if https.server != LETS_ENCRYPT or https.certificates:
         return
     domains = (domain for service in checked.services for domain in certificates_of(service))
@@ -187,4 +193,5 @@ def _closed_to_issuer(checked: CheckedCluster, https: HttpsSpec) -> Iterator[str
         allowed = "`80: all` in `firewall.ports`; or `https.dns`, or your own certificates"
         checked.problems.harms.add(("clusters", checked.cluster.name, "https"), what, allowed)
     elif closed:  # the domains may lead only to the others
-        yield f"warning: {what}. Set `80: all` in `firewall.ports`"
+        text = f"warning: {what}. Set `80: all` in `firewall.ports`"
+        yield Finding.warning("challenge-port-closed", f"cluster {checked.cluster.name}", text)

@@ -5,9 +5,11 @@ from collections.abc import Iterator, Sequence
 
 from metalswarm.compose.checked import CheckedCluster, CheckedService
 from metalswarm.compose.generated.proxy import published_ports, traefik_version
-from metalswarm.compose.syntax.names import HTTPS, WARNING
+from metalswarm.compose.remarks import stack_warning
+from metalswarm.compose.syntax.names import HTTPS
 from metalswarm.features.https.program.plan import is_refused_by
 from metalswarm.features.https.router_checks import certificates_of, defined_by
+from metalswarm.model.finding import Finding
 from metalswarm.settings.sections.https import HttpsSpec
 
 # Source: Boulder, policy/pa.go.
@@ -16,20 +18,21 @@ _REFUSED_MAIL_DOMAINS = ("example.com", "example.net", "example.org")
 _OLDEST_FOR_DOCKER_29 = (3, 6, 1)
 
 
-def check_proxy(checked: CheckedCluster, https: HttpsSpec, routed: Sequence[CheckedService]) -> Iterator[str]:
+def check_proxy(checked: CheckedCluster, https: HttpsSpec, routed: Sequence[CheckedService]) -> Iterator[Finding]:
     yield from _check_email(checked, https, routed)
     _check_image(checked, https)
     yield from _unpublished_ports(https, routed)
 
 
-def _check_email(checked: CheckedCluster, https: HttpsSpec, routed: Sequence[CheckedService]) -> Iterator[str]:
+def _check_email(checked: CheckedCluster, https: HttpsSpec, routed: Sequence[CheckedService]) -> Iterator[Finding]:
     mail_domain = https.email.rpartition("@")[2].lower()
     if mail_domain not in _REFUSED_MAIL_DOMAINS or not is_refused_by(https.server, mail_domain):
         return
     if all(is_refused_by(https.server, domain) for service in routed for domain in certificates_of(service)):
         return  # nothing is ordered
     if https.certificates:
-        yield f"{HTTPS}: {WARNING}Let's Encrypt refuses {https.email}, so only your own certificates are served"
+        text = f"Let's Encrypt refuses {https.email}, so only your own certificates are served"
+        yield stack_warning("example-email", HTTPS, text)
     else:
         place, what = ("clusters", checked.cluster.name, HTTPS, "email"), "is an example, which Let's Encrypt refuses"
         checked.problems.add(place, what, "your own email address", value=https.email)
@@ -45,7 +48,7 @@ def _check_image(checked: CheckedCluster, https: HttpsSpec) -> None:
         checked.problems.harms.add(place, "finds no service on Docker Engine 29 or newer", allowed, value=https.image)
 
 
-def _unpublished_ports(https: HttpsSpec, routed: Sequence[CheckedService]) -> Iterator[str]:
+def _unpublished_ports(https: HttpsSpec, routed: Sequence[CheckedService]) -> Iterator[Finding]:
     """Warn of closed ports that visitors need. Others, such as a port for metrics, may be meant to stay internal."""
     options = " ".join(https.options).lower()
     addresses = re.findall(r"--entrypoints\.([^.]+)\.address[= ]\S*:(\d+)(/udp)?", options)
@@ -58,4 +61,5 @@ def _unpublished_ports(https: HttpsSpec, routed: Sequence[CheckedService]) -> It
             needed[f"HTTP/3 of {name}"] = ports[name].replace("/tcp", "/udp")
     for what, port in needed.items():
         if port not in published_ports(https):
-            yield f"{HTTPS}: {WARNING}{what} is unreachable from outside. Add {port} to `https.ports`"
+            text = f"{what} is unreachable from outside. Add {port} to `https.ports`"
+            yield stack_warning("entry-point-unpublished", HTTPS, text)

@@ -7,10 +7,11 @@ import re
 from collections.abc import Collection, Iterator, Sequence
 
 from metalswarm.compose.checked import CheckedService
+from metalswarm.compose.remarks import stack_warning
 from metalswarm.compose.services.routes import domains_of, is_wildcard, service_labels, split_list
 from metalswarm.compose.services.traefik_labels import Definition, definitions_in, without_values
-from metalswarm.compose.syntax.names import WARNING
 from metalswarm.features.https.program.plan import wildcard_for
+from metalswarm.model.finding import Finding
 from metalswarm.model.labels import CERTIFICATES
 from metalswarm.settings.sections.https import HttpsSpec
 
@@ -23,7 +24,7 @@ def defined_by(service: CheckedService, kind: str) -> list[Definition]:
     return definitions_in(service.deploy.get("labels") or {}, kind)
 
 
-def check_routers(services: Sequence[CheckedService], https: HttpsSpec) -> Iterator[str]:
+def check_routers(services: Sequence[CheckedService], https: HttpsSpec) -> Iterator[Finding]:
     """Refuse the broken routers of the routed services, and yield warnings."""
     options = " ".join(https.options).lower()
     known = {
@@ -111,27 +112,31 @@ def _check_providers(service: CheckedService, router: Definition, options: str) 
 
 def _undefined_names(
     service: CheckedService, router: Definition, known: Collection[tuple[str, str, str]]
-) -> Iterator[str]:
+) -> Iterator[Finding]:
     """These are no refusals, because a file on the managers or a service outside of the stacks may define the name."""
     for kind, option in (("service", "service"), ("middleware", "middlewares")):
         for reference in router.values(option):
             name, _, provider = reference.partition("@")
             if provider == "file" or (provider in ("", "swarm") and (router.protocol, kind, name) not in known):
-                yield (
-                    f"{service.stack.name}: {WARNING}the router {router.name} of {service.name} needs the {kind} "
-                    f"{reference}, which no Docker stack defines. Define it in `deploy.labels`, and call it {name}"
+                yield stack_warning(
+                    "router-undefined-name",
+                    service.stack.name,
+                    f"the router {router.name} of {service.name} needs the {kind} "
+                    f"{reference}, which no Docker stack defines. Define it in `deploy.labels`, and call it {name}",
                 )
 
 
-def _missing_certificates(service: CheckedService, router: Definition, certified: Collection[str]) -> Iterator[str]:
+def _missing_certificates(service: CheckedService, router: Definition, certified: Collection[str]) -> Iterator[Finding]:
     """By default, the label has each domain that a router names. The user's own list may omit one on purpose."""
     if not router.ends_tls:
         return
     domains = domains_of(router)
     if missing := [domain for domain in domains if not {domain, wildcard_for(domain)} & {*certified}]:
-        yield (
-            f"{service.stack.name}: {WARNING}the router {router.name} of {service.name} gets no certificate for "
-            f"{', '.join(missing)}. List all domains in `{CERTIFICATES}` of `deploy.labels`"
+        yield stack_warning(
+            "router-without-certificate",
+            service.stack.name,
+            f"the router {router.name} of {service.name} gets no certificate for "
+            f"{', '.join(missing)}. List all domains in `{CERTIFICATES}` of `deploy.labels`",
         )
     elif not (certificates_of(service) or domains or _has_wildcard(certified)) and _matches_hosts(router):
         what = "names no domain, so the router gets no certificate"

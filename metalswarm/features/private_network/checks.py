@@ -3,9 +3,10 @@
 from collections.abc import Iterable
 
 from metalswarm.compose.checked import CheckedCluster
+from metalswarm.model.finding import Finding
 
 
-def check_services(checked: CheckedCluster) -> Iterable[str]:
+def check_services(checked: CheckedCluster) -> Iterable[Finding]:
     """Refuse the tunnels' port, because Docker would lead their packets to the service."""
     if network := checked.cluster.private_network:
         for service in checked.services:

@@ -4,7 +4,9 @@ from collections.abc import Iterator
 
 from metalswarm.cluster.cron import Cron
 from metalswarm.compose.checked import CheckedCluster, CheckedService
+from metalswarm.compose.remarks import stack_note
 from metalswarm.compose.services.schedules import AWAITED_JOB, is_scheduled
+from metalswarm.model.finding import Finding
 from metalswarm.model.labels import SCHEDULE_LABEL, TIMEOUT_LABEL
 from metalswarm.model.service import seconds_in
 
@@ -12,13 +14,14 @@ _PATH = ("deploy", "labels", SCHEDULE_LABEL)
 _FORMS = 'a cron expression like "0 3 * * *", "@hourly" or "CRON_TZ=Europe/Berlin 30 6 * * mon-fri"'
 
 
-def check_services(checked: CheckedCluster) -> Iterator[str]:
+def check_services(checked: CheckedCluster) -> Iterator[Finding]:
     for service in checked.services:
         _check_time_limit(service)
         if is_scheduled(service.settings):
             _check_job(service)
             if (service.deploy.get("restart_policy") or {}).get("max_attempts"):
-                yield f"{service.stack.name}: {service.name} has a schedule, so a failed run is not retried"
+                text = f"{service.name} has a schedule, so a failed run is not retried"
+                yield stack_note("schedule-without-retries", service.stack.name, text)
         elif SCHEDULE_LABEL in (service.settings.get("labels") or {}):
             service.refuse(_PATH[1:], "is a label of the container", "the same label under `deploy.labels`")
 

@@ -1,7 +1,7 @@
 """Changes that the engine has found in this run, for the summary at the end of a preview."""
 
 import threading
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from dataclasses import replace
 from pathlib import Path
 
@@ -12,6 +12,7 @@ from metalswarm.commands.review.report import Report, changed_settings
 from metalswarm.compose.previews.changes import Plans, StacksUpdate
 from metalswarm.deployment.record import Record
 from metalswarm.machine.plan import DeleteReason, DiskLoss
+from metalswarm.model.finding import Finding
 from metalswarm.rollout.change import Change, Installed, Operation
 from metalswarm.rollout.disks import erased_hosts, reinstalled_hosts
 from metalswarm.rollout.leavers import find_leavers
@@ -70,16 +71,16 @@ class Preview:
             if new.settings:  # with `--target`, the engine may leave out the plan
                 self._plan = (replace(old, settings=last), new)
 
-    def note_stacks(self, cluster: str, last: Plans, now: Plans, notes: Collection[str] = ()) -> None:
+    def note_stacks(self, cluster: str, last: Plans, now: Plans, findings: Iterable[Finding] = ()) -> None:
         """Note the Docker stacks of a cluster.
 
         :param cluster: its id.
         :param last: plans of the last update; empty before the first one.
         :param now: result of :meth:`metalswarm.compose.prepare.Prepared.plan`, also without a normal form.
-        :param notes: of the prepared stacks.
+        :param findings: of the prepared stacks.
         """
         with self._lock:
-            self._stacks[cluster] = StacksUpdate(last, now, tuple(notes))
+            self._stacks[cluster] = StacksUpdate(last, now, tuple(findings))
 
     def note_change(self, change: Change) -> None:
         """Note the change of a resource. For a replacement, the engine also asks for a new one."""

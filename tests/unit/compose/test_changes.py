@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 from metalswarm.compose.normal_form import normalise_here
 from metalswarm.compose.prepare import prepare_stacks
 from metalswarm.compose.previews.changes import StacksUpdate
+from metalswarm.compose.remarks import read_remark, stack_note, stack_warning
 from tests.lab.scenario import patched
 from tests.unit.compose.test_prepare import SEED, with_docker
 from tests.unit.small_fleet import document, small_fleet
@@ -30,7 +31,7 @@ def prepared(root: Path, stacks, *, docker: bool = True, exclude: tuple[str, ...
 
 
 def lines(last, now) -> list[str]:
-    update = StacksUpdate(last.plan(SEED) if last else {}, now.plan(SEED), now.notes)
+    update = StacksUpdate(last.plan(SEED) if last else {}, now.plan(SEED), now.findings)
     return [*update.losses(), *update.additions()]
 
 
@@ -164,3 +165,11 @@ STAY = "volumes, networks, secrets and configs in use stay; Pulumi deletes only 
 def test_services_of_release_4067d1b_are_created_anew_or_removed(now, expected) -> None:
     update = StacksUpdate({}, now, registered=("web", "db"))
     assert [*update.losses()] == [*expected, STAY]
+
+
+def test_the_severity_and_not_the_text_decides_what_an_unchanged_stack_shows():
+    plans = {"shop": {"digest": "1"}}
+    note, warning = stack_note("a", "shop", "warning: is a word"), stack_warning("b", "shop", "no proxy")
+    passed = tuple(read_remark(finding.to_dict()) for finding in (note, warning))
+    assert [*StacksUpdate(plans, plans, passed).additions()] == [warning.text]
+    assert [*StacksUpdate({}, plans, passed).additions()][-2:] == [note.text, warning.text]

@@ -80,12 +80,12 @@ def test_values_of_dotenv_are_not_in_the_plan_the_preview_or_a_refusal(tmp_path:
     }
     before = prepare(tmp_path, files, compose=True)
     after = prepare(tmp_path, {".env": files[".env"].replace("-tag", "-new")}, compose=True)
-    update = StacksUpdate(before.plan(SEED), after.plan(SEED), after.notes)
+    update = StacksUpdate(before.plan(SEED), after.plan(SEED), after.findings)
     preview = "\n".join(map(str, (*update.losses(), *update.additions())))
     assert "service shop_db stops, then starts again (image " in preview
     assert "bind mount ${DIR}" in preview
     assert "shop_dat" in after.plan(SEED)["shop"]["data"][0]["volumes"]
-    told = [preview, json.dumps([update.last, update.now, update.notes])]
+    told = [preview, json.dumps([update.last, update.now, [finding.to_dict() for finding in update.findings]])]
     for wrong in ("PORT=private-port", "TAG='private tag'", "DIR=./private-dir", 'X="private\n', "private$=1"):
         told += refusals(tmp_path, {".env": f"{files['.env']}\n{wrong}"}, compose=True)
     assert not [text for text in told if "private" in text or "18123" in text]

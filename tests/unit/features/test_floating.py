@@ -196,7 +196,7 @@ def test_a_port_that_no_possible_holder_serves_is_named_with_the_edit(tmp_path, 
     notes = [note for note in prepared.notes if "port 443" in note and "floating.pools: [core]`" in note]
     assert len(notes) == warns
     unchanged = prepared.plan(b"seed")
-    assert [*StacksUpdate(unchanged, unchanged, notes=tuple(notes)).additions()] == notes
+    assert [*StacksUpdate(unchanged, unchanged, findings=prepared.findings).additions()] == notes
 
 
 def test_an_evicted_holder_is_a_fault():

@@ -42,7 +42,8 @@ def test_a_new_rule_appears_in_the_preview_status_the_report_and_notifications(
     images = {"web": "shop:latest", "db": "postgres:18"}
 
     declared = {"services": {name: {"image": image} for name, image in images.items()}}
-    preview, advice = ([*find_notes(Source("shop", {}), declared)], [*find_harms("shop", declared)]), CURE.capitalize()
+    notes = [note.text for note in find_notes(Source("shop", {}), declared)]
+    preview, advice = (notes, [*find_harms("shop", declared)]), CURE.capitalize()
     if severity is Severity.FAULT:
         assert preview == ([], [f"shop: web {WORDS}. {advice}"])
     else:

@@ -6,7 +6,7 @@ from tests.unit.providers.wire import arriving
 from tests.unit.small_fleet import OWNER
 
 PROVIDER = DockerStacksProvider()
-INPUTS = {"owner": OWNER, "cluster": "blue", "parent_id": "x", "stacks": {"shop": "1"}, "plan": "{}", "notes": []}
+INPUTS = {"owner": OWNER, "cluster": "blue", "parent_id": "x", "stacks": {"shop": "1"}, "plan": "{}", "findings": []}
 SERVICES = {"shop_web": "digest"}
 
 

@@ -156,7 +156,7 @@ def test_the_revert_of_a_failed_hook_with_drain_does_not_promise_its_delete_comm
 def test_a_new_login_of_a_registry_names_the_jobs_that_run_again(fleet, logins, runs) -> None:
     plan, now = plan_of("shop:1", "1"), fleet()
     plan["shop"]["services"]["shop_web"]["deploy.mode"] = "replicated-job"
-    inputs = {"owner": now.owner, "cluster": "blue", "stacks": {"shop": "1"}, "plan": json.dumps(plan), "notes": []}
+    inputs = {"owner": now.owner, "cluster": "blue", "stacks": {"shop": "1"}, "plan": json.dumps(plan), "findings": []}
     preview_of(now, now)
     DockerStacksProvider().check({**inputs, "logins": "old"}, {**inputs, **logins})
     DockerStacksProvider().diff("id", {**inputs, "logins": "old"}, {**inputs, **logins})

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 from metalswarm.cluster.fleet_plan import FleetPlan
 from metalswarm.compose.previews.changes import StacksUpdate
+from metalswarm.compose.remarks import stack_note
 from metalswarm.rollout.summary import summarise_fleet
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.data_folder import DataFolder
@@ -72,7 +73,10 @@ def test_interrupted_services_are_named_before_hosts_and_rolling_updates_after_t
     before, leaving = small_fleet(tmp_path, wanted), small_fleet(tmp_path, patched(wanted, {"pools": {"web": None}}))
     hosts = preview_of(before, leaving).lines
     process.preview.note_stacks(
-        "blue", plan_of("shop:1", replicas), plan_of("shop:2", replicas), ["shop: Swarm ignores links"]
+        "blue",
+        plan_of("shop:1", replicas),
+        plan_of("shop:2", replicas),
+        [stack_note("ignored-keys", "shop", "Swarm ignores links")],
     )
     report, image, note = process.preview.report(), "(image shop:1 to shop:2)", "blue: shop: Swarm ignores links"
     assert report.edited

@@ -118,7 +118,7 @@ def test_consent_that_is_left_in_the_settings_gets_a_reminder(tmp_path):
 )
 def test_notes_name_data_that_roams_and_an_order_that_is_changed(document, note):
     found = [*find_notes(Source("shop", {}), document)]
-    assert [note in one for one in found] == [True] * bool(note)
+    assert [note in finding.text for finding in found] == [True] * bool(note)
 
 
 @pytest.mark.parametrize(("bound", "order"), [({"shop_db": ["shop_data"]}, "stop-first"), ({}, "start-first")])

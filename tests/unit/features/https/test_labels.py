@@ -7,6 +7,7 @@ import pytest
 from metalswarm.compose.normal_form import normalise_here
 from metalswarm.compose.prepare import prepare_stacks
 from metalswarm.errors import SettingsError
+from metalswarm.model.finding import Severity
 from tests.acme import self_signed
 from tests.unit.compose.test_prepare import with_docker
 from tests.unit.features.https.label_cases import DOMAIN, REFUSED, TCP, UNDEFINED, WORKING, site
@@ -50,7 +51,7 @@ def warnings(prepare):
     def of(*stacks, **https):
         prepared = prepare(*stacks, **https)
         prepared.refuse_harms()
-        return "\n".join(note for note in prepared.notes if ": warning: " in note)
+        return "\n".join(found.text for found in prepared.findings if found.severity is Severity.WARNING)
 
     return of
 

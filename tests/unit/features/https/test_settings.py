@@ -40,7 +40,7 @@ def prepare(root, text, key="", **keys):
 
 
 def preview(old, new) -> list[str]:
-    update = StacksUpdate(old.plan(SEED), new.plan(SEED), new.notes)
+    update = StacksUpdate(old.plan(SEED), new.plan(SEED), new.findings)
     return [*update.losses(), *update.additions()]
 
 
