@@ -74,10 +74,10 @@ def leave_swarm(
     from metalswarm.features.service import leave_service, returning_on_failure
     from metalswarm.model.node import Role
     from metalswarm.settings.sections.swarm import SwarmSpec
+    from metalswarm.stored.volume_records import forget_homes
     from metalswarm.swarm.membership.leave import ensure_removed
     from metalswarm.swarm.record import ReachedRecord
     from metalswarm.swarm.spec import NodeSpec
-    from metalswarm.volumes.records.known import forget_homes
     from metalswarm.volumes.updating.update import ClusterVolumes
 
     host, cluster, access = str(props["host"]), str(props["cluster"]), pinned_access(props)

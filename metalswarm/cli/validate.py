@@ -23,7 +23,7 @@ from metalswarm.project.encrypted_settings import decrypt_settings
 from metalswarm.project.pulumi_cli import find_project, project_name
 from metalswarm.settings.spec import Fleet
 from metalswarm.settings.validate import Checked, validate_files
-from metalswarm.volumes.records.known import read_known
+from metalswarm.stored.volume_records import read_known
 
 app = typer.Typer(pretty_exceptions_enable=False)
 

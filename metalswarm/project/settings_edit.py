@@ -29,7 +29,7 @@ from metalswarm.settings.writing.edit import change_values, has_value
 from metalswarm.settings.writing.render import inline
 from metalswarm.stored.host_records import HostRecords
 from metalswarm.stored.state import State
-from metalswarm.volumes.records.known import count_data
+from metalswarm.stored.volume_records import count_data
 
 
 @dataclass(frozen=True)

@@ -23,8 +23,8 @@ from metalswarm.rollout.leavers import (
 )
 from metalswarm.rollout.unfinished import Built
 from metalswarm.settings.spec import EngineRule, Fleet, OnLeave
+from metalswarm.stored.volume_records import Known
 from metalswarm.volumes.previews.preview import describe_leftovers
-from metalswarm.volumes.records.known import Known
 
 # A reinstall restarts the host, and applies pending BIOS settings.
 _WITH_INSTALL = (Verb.POWER_ON, Verb.POWER_OFF, Verb.CHANGE_BIOS)

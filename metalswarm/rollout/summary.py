@@ -29,9 +29,9 @@ from metalswarm.rollout.services import describe_additions, describe_losses, wit
 from metalswarm.rollout.unfinished import Built, describe_due, describe_redeployments, describe_repairs
 from metalswarm.settings.sections.fencing import Fence
 from metalswarm.settings.spec import EngineRule, Fleet, HostSpec
+from metalswarm.stored.volume_records import Known
 from metalswarm.volumes.previews.announce import describe_limits, describe_new_volumes
 from metalswarm.volumes.previews.preview import VolumesUpdate
-from metalswarm.volumes.records.known import Known
 
 # Of updates that change no host by themselves.
 _EFFECTS = {

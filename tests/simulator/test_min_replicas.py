@@ -4,8 +4,8 @@ from contextlib import nullcontext
 
 import pytest
 
+from metalswarm.stored.volume_records import Known
 from metalswarm.swarm.managers import ReachableManagers
-from metalswarm.volumes.records.known import Known
 from metalswarm.volumes.updating import last_copies
 from metalswarm.volumes.updating.guard import before_erase
 from tests.simulator import test_guards

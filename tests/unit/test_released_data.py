@@ -16,7 +16,7 @@ from metalswarm.settings.data_folder import DataFolder
 from metalswarm.stored.host_records import HostRecords
 from metalswarm.stored.update_logs import read_logs
 from metalswarm.stored.versions import VERSION_KEY
-from metalswarm.volumes.records.known import Known
+from metalswarm.stored.volume_records import Known
 
 RELEASED = Path(__file__).parents[1] / "released"
 NUMBERED = sorted(path.name for path in RELEASED.glob("*.*"))

@@ -27,7 +27,7 @@ from metalswarm.stored.journal import read_journal
 from metalswarm.stored.migrations.fleet_plan import FORMAT_1_KEYS
 from metalswarm.stored.plan import read_plan
 from metalswarm.stored.versions import refuse_newer_state
-from metalswarm.volumes.records.known import read_known
+from metalswarm.stored.volume_records import read_known
 
 if TYPE_CHECKING:
     from metalswarm.components.internal.fleet import BuiltFleet

@@ -14,7 +14,7 @@ from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.provider.stack_state import may_reinstall, read_resources
 from metalswarm.settings.codec import encode
 from metalswarm.stored.versions import refuse_newer_state
-from metalswarm.volumes.records.known import read_known
+from metalswarm.stored.volume_records import read_known
 
 if TYPE_CHECKING:
     from metalswarm.context import Context

@@ -22,7 +22,7 @@ from metalswarm.rollout.unfinished import Built
 from metalswarm.runtime.provider.claimed_hosts import find_claims
 from metalswarm.settings.codec import plain_values
 from metalswarm.settings.spec import Fleet
-from metalswarm.volumes.records.known import read_known
+from metalswarm.stored.volume_records import read_known
 
 
 class Preview:

@@ -5,10 +5,10 @@ from dataclasses import replace
 from metalswarm.compose.services.volumes import Consumer, is_disposable
 from metalswarm.context import Context
 from metalswarm.model.volume import Mount
+from metalswarm.stored.volume_records import Known
 from metalswarm.volumes.decisions.coverage import Gap, find_gaps, with_anonymous
 from metalswarm.volumes.decisions.mounts import with_devices
 from metalswarm.volumes.inspecting.survey import survey
-from metalswarm.volumes.records.known import Known
 from metalswarm.volumes.records.observe import SwarmVolumes
 from metalswarm.volumes.records.record import Record
 

@@ -7,12 +7,12 @@ from metalswarm.compose.services.volumes import Consumer, is_pin
 from metalswarm.context import Context
 from metalswarm.errors import PlanRefused
 from metalswarm.model.labels import VOLUME_LABEL
+from metalswarm.stored.volume_records import Known
 from metalswarm.volumes.backups.restorable import offer_backups
 from metalswarm.volumes.decisions.doubts import Doubt, refusal
 from metalswarm.volumes.decisions.locate import Evidence, Found, locate
 from metalswarm.volumes.decisions.plan import find_groups
 from metalswarm.volumes.records.hosts import RunNotes, list_hosts
-from metalswarm.volumes.records.known import Known
 from metalswarm.volumes.records.observe import SwarmVolumes
 from metalswarm.volumes.records.witnesses import recall, witnesses_of
 from metalswarm.volumes.spec import Group, Host

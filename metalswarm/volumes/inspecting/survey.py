@@ -8,10 +8,10 @@ from metalswarm.context import Context
 from metalswarm.deployment.image_volumes import names_in_swarm
 from metalswarm.errors import ClusterError, HostError
 from metalswarm.host.connection import connect_quietly
+from metalswarm.stored.volume_records import Known, digest_members
 from metalswarm.volumes.decisions.plan import find_groups, unbound_data
 from metalswarm.volumes.decisions.snapshots import restored_from
 from metalswarm.volumes.records.hosts import RunNotes, list_hosts
-from metalswarm.volumes.records.known import Known, digest_members
 from metalswarm.volumes.records.observe import SwarmVolumes
 from metalswarm.volumes.stock.census import take_census
 from metalswarm.volumes.stock.census_spec import Kind

@@ -11,7 +11,7 @@ from metalswarm.compose.previews.recorded import recorded_services
 from metalswarm.compose.services.volumes import Consumer, is_pin, pin_of
 from metalswarm.settings.codec import decode
 from metalswarm.settings.spec import Fleet
-from metalswarm.volumes.records.known import Known
+from metalswarm.stored.volume_records import Known
 
 
 def consumers_of(plans: Plans) -> list[Consumer]:

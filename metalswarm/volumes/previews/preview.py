@@ -12,13 +12,13 @@ from metalswarm.compose.services.volumes import BY_HAND, Consumer, is_disposable
 from metalswarm.compose.syntax.constraints import facts_of
 from metalswarm.model.volume import Binding
 from metalswarm.settings.spec import Availability, Fleet, OnLeave
+from metalswarm.stored.volume_records import Known, digest_members
 from metalswarm.volumes.decisions.coverage import describe_new_pins
 from metalswarm.volumes.decisions.departure import Departure, Fate, Obstacle, Source, plan_departure
 from metalswarm.volumes.decisions.doubts import describe_choices, give_up, is_abandoned
 from metalswarm.volumes.decisions.pinning import placement_edit
 from metalswarm.volumes.decisions.plan import choose_hosts, find_groups, released, unbound_data
 from metalswarm.volumes.previews.announce import consumers_of
-from metalswarm.volumes.records.known import Known, digest_members
 from metalswarm.volumes.spec import Group, Host
 
 _NOWHERE = Obstacle("no other host fits")

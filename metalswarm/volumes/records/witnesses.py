@@ -14,8 +14,8 @@ from metalswarm.context import Context
 from metalswarm.errors import HostError
 from metalswarm.host.connection import connect_quietly
 from metalswarm.parallel import in_parallel
+from metalswarm.stored.volume_records import Known, read_known
 from metalswarm.swarm.spec import WITNESS_FILE
-from metalswarm.volumes.records.known import Known, read_known
 from metalswarm.volumes.records.observe import SwarmVolumes
 from metalswarm.volumes.stock.copies import off_limits
 

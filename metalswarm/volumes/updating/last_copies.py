@@ -11,11 +11,11 @@ from metalswarm.context import Context
 from metalswarm.errors import PlanRefused
 from metalswarm.model.labels import MIN_REPLICAS
 from metalswarm.settings.spec import Fleet
+from metalswarm.stored.volume_records import read_known
 from metalswarm.swarm.redundancy.observe import count_replicas, read_minimums
 from metalswarm.swarm.stacks_values import read_values
 from metalswarm.volumes.decisions.doubts import Doubt, give_up, is_abandoned
 from metalswarm.volumes.records.hosts import RunNotes, read_declared
-from metalswarm.volumes.records.known import read_known
 from metalswarm.volumes.records.observe import SwarmVolumes, consumer_of
 from metalswarm.volumes.spec import Host
 from metalswarm.volumes.stock.census_spec import DATA, Stock

@@ -14,6 +14,7 @@ from metalswarm.errors import ClusterError, PlanRefused
 from metalswarm.locks import timeout
 from metalswarm.model.task import cause_of
 from metalswarm.settings.spec import Availability, Moment
+from metalswarm.stored.volume_records import Known, write_known
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.membership.needed import needed_services
 from metalswarm.swarm.record import open_record
@@ -25,7 +26,6 @@ from metalswarm.volumes.inspecting.survey import survey
 from metalswarm.volumes.inspecting.unasked import accounted_for
 from metalswarm.volumes.move import await_running
 from metalswarm.volumes.records.hosts import RunNotes, is_busy, list_hosts, loses_member, read_declared
-from metalswarm.volumes.records.known import Known, write_known
 from metalswarm.volumes.records.observe import SwarmVolumes, read_bindings
 from metalswarm.volumes.records.record import Record
 from metalswarm.volumes.records.witnesses import recall, share, witnesses_of

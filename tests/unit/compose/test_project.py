@@ -12,7 +12,7 @@ from metalswarm.compose import reading
 from metalswarm.compose.deployment import deployment_of, shown_document
 from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.settings.load import load_stack_file
-from metalswarm.volumes.records.known import Known, write_known
+from metalswarm.stored.volume_records import Known, write_known
 from tests.unit.compose.projects import SAFE_UPDATES, SECRET, SEED, db, prepare, refusals, services
 from tests.unit.settings.test_validate_compose_files import SETTINGS
 

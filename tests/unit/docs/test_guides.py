@@ -24,7 +24,7 @@ from metalswarm.settings.codec import encode
 from metalswarm.settings.load import load_fleet
 from metalswarm.settings.reading.yaml_files import StackLoader
 from metalswarm.settings.spec import Fleet
-from metalswarm.volumes.records.known import Known, digest_members, write_known
+from metalswarm.stored.volume_records import Known, digest_members, write_known
 from tests.unit import previewing
 from tests.unit.docs.edits import apply
 from tests.unit.docs.markdown import CHECKOUT, Document

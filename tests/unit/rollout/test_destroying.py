@@ -13,7 +13,7 @@ from metalswarm.errors import PlanRefused
 from metalswarm.rollout.destroying import Destruction, refuse_unannounced
 from metalswarm.rollout.unfinished import Built, Resource
 from metalswarm.settings.spec import Fleet
-from metalswarm.volumes.records.known import Known
+from metalswarm.stored.volume_records import Known
 from tests.lab.scenario import patched
 from tests.unit.rollout.test_actions import built, texts
 from tests.unit.rollout.test_summary import three_managers

@@ -22,5 +22,4 @@ def test_no_other_package_opens_files_of_the_data_directory() -> None:
         "metalswarm/context.py",  # a cache of the BMCs' protocols, which any run can rebuild
         "metalswarm/runtime/provider/process.py",  # empty files, whose names are the unchecked hosts
         "metalswarm/settings/data_folder.py",  # only the paths
-        "metalswarm/volumes/records/known.py",
     }

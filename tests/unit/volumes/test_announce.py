@@ -9,8 +9,8 @@ from metalswarm.compose.previews.plan import plan_stack
 from metalswarm.compose.source import Source
 from metalswarm.deployment.changed import with_bindings
 from metalswarm.stored.migrations.resources import migrate_properties
+from metalswarm.stored.volume_records import Known
 from metalswarm.volumes.previews.announce import describe_binding, describe_limits, describe_new_volumes
-from metalswarm.volumes.records.known import Known
 from tests.unit.small_fleet import document, small_fleet
 
 SEED = b"s" * 32

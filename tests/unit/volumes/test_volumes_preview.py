@@ -5,8 +5,8 @@ import pytest
 from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.compose.previews.plan import plan_stack
 from metalswarm.compose.source import Source
+from metalswarm.stored.volume_records import Known, count_data, digest_members, read_known, write_known
 from metalswarm.volumes.previews.preview import VolumesUpdate
-from metalswarm.volumes.records.known import Known, count_data, digest_members, read_known, write_known
 from tests.unit.small_fleet import document, small_fleet
 
 WHAT, DOWN = "volume shop_data of service shop_db", "with downtime during the last part of the copy"
