@@ -39,7 +39,7 @@ class Verb(StrEnum):
 class Action:
     """One action.
 
-    :ivar subject: a host, or the id of a cluster. Empty until :meth:`Line.about` sets it.
+    :ivar subject: a host, or the id of a cluster. Empty until :meth:`Step.about` sets it.
     :ivar name: of the hook, service or volume. In a preview, `*` stands for any text.
     """
 
@@ -64,8 +64,8 @@ def named(names: Iterable[str], *verbs: Verb) -> list[Action]:
     return [Action(verb, name=name) for name in names for verb in verbs]
 
 
-class Line(str):
-    """A line of a preview with the actions that it announces.
+class Step(str):
+    """A sentence about an update, with the actions that it announces.
 
     :ivar will: every update that succeeds does these.
     :ivar may: these depend on what the update finds on the hosts.
@@ -74,26 +74,26 @@ class Line(str):
     will: frozenset[Action]
     may: frozenset[Action]
 
-    def __new__(cls, text: str, will: Iterable[Action] = (), may: Iterable[Action] = ()) -> Line:
-        line = super().__new__(cls, text)
-        line.will, line.may = frozenset(will), frozenset(may)
-        return line
+    def __new__(cls, text: str, will: Iterable[Action] = (), may: Iterable[Action] = ()) -> Step:
+        step = super().__new__(cls, text)
+        step.will, step.may = frozenset(will), frozenset(may)
+        return step
 
-    def about(self, subjects: Collection[str], text: str) -> Line:
-        """Return a line with another text, in which each action without a subject applies to all of these."""
+    def about(self, subjects: Collection[str], text: str) -> Step:
+        """Return a step with another text, in which each action without a subject applies to all of these."""
         will, may = (
             [replace(action, subject=action.subject or subject) for action in actions for subject in subjects]
             for actions in (self.will, self.may)
         )
-        return Line(text, will, may)
+        return Step(text, will, may)
 
-    def doubting(self, actions: Collection[Action]) -> Line:
-        """Return this line without its promise of these actions."""
+    def doubting(self, actions: Collection[Action]) -> Step:
+        """Return this step without its promise of these actions."""
         doubted = {own for own in self.will if any(action.covers(own) for action in actions)}
-        return Line(self, self.will - doubted, self.may | doubted)
+        return Step(self, self.will - doubted, self.may | doubted)
 
 
-def announced(lines: Collection[Line]) -> tuple[tuple[Action, ...], tuple[Action, ...]]:
-    """Return the actions that these lines promise, and the other actions that they allow."""
-    will = {action for line in lines for action in line.will}
-    return tuple(sorted(will)), tuple(sorted({action for line in lines for action in line.may} - will))
+def announced(steps: Collection[Step]) -> tuple[tuple[Action, ...], tuple[Action, ...]]:
+    """Return the actions that these steps promise, and the other actions that they allow."""
+    will = {action for step in steps for action in step.will}
+    return tuple(sorted(will)), tuple(sorted({action for step in steps for action in step.may} - will))

@@ -11,7 +11,7 @@ from typing import Any
 import pulumi
 from pulumi.dynamic import CheckFailure, CheckResult, Resource
 
-from metalswarm.actions import Line
+from metalswarm.actions import Step
 from metalswarm.cluster.diff import plain
 from metalswarm.compose.previews.first_start import databases_in
 from metalswarm.compose.previews.handovers import describe_handovers
@@ -144,10 +144,10 @@ class DockerStacksProvider(HostResource):
             leftovers = [name for name in record.leftovers if stack_of(name, plans) not in stopped]
             lines += describe_leftovers(leftovers, services_in(plans))
         if hosts := olds.get("unsupplied"):
-            lines.append(Line(f"missing images are sent to {', '.join(hosts)}, and built first if no host has them"))
-        lines += (Line(f"Consul gets the present token of stack {name}") for name in olds.get("wrong_tokens") or ())
+            lines.append(Step(f"missing images are sent to {', '.join(hosts)}, and built first if no host has them"))
+        lines += (Step(f"Consul gets the present token of stack {name}") for name in olds.get("wrong_tokens") or ())
         if olds.get("condition") not in (None, "", OFF) and self._has_manager(news):
-            lines.append(Line("services and volumes are checked, because the refresh could not read them"))
+            lines.append(Step("services and volumes are checked, because the refresh could not read them"))
         process.preview.note_deployed(str(news["cluster"]), record, logins=record.has_other_logins(news))
         unasked = describe_unasked_images(record.plans, {name: plans[name] for name in plans if name not in stopped})
         for line in (*lines, *describe_handovers(record.plans, plans), *unasked):

@@ -16,7 +16,7 @@ from pulumi.dynamic import (
 )
 from pulumi.output import Unknown
 
-from metalswarm.actions import Line
+from metalswarm.actions import Step
 from metalswarm.cluster.diff import BEGUN, compare, plain, wants_eviction
 from metalswarm.errors import SILENT, BmcFault, Cancelled, HostFault, MetalError, PlanRefused, SettingsError
 from metalswarm.machine.plan import OFF, DeleteReason, unseen
@@ -194,7 +194,7 @@ class HostResource(ResourceProvider):
             delete_before_replace=True,
         )
 
-    def _disrupts_again(self, killed: UnsavedChange | None, spec: dict[str, Any]) -> tuple[Line, ...]:
+    def _disrupts_again(self, killed: UnsavedChange | None, spec: dict[str, Any]) -> tuple[Step, ...]:
         """Describe the interruptions by which an update takes back what a killed run has changed."""
         if killed is None or killed.operation != "update":
             return ()
@@ -202,7 +202,7 @@ class HostResource(ResourceProvider):
         rolls = self.disruptive.intersection(compare(begun, spec, replaces=self.replaces, quiet=self.quiet).updates)
         found = disruptions(begun, spec, rolls)
         unsure = "" if killed.ended else " if the killed update has changed it"
-        return tuple(Line(f"{one}{unsure}", may=one.will | one.may) if unsure else one for one in found)
+        return tuple(Step(f"{one}{unsure}", may=one.will | one.may) if unsure else one for one in found)
 
     def _note(self, operation: Operation, seen: dict[str, Any], spec: dict[str, Any], **what: Any) -> None:
         """Note a change of a host for the summary. A host on hold is not changed."""

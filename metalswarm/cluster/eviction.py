@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from metalswarm.actions import Action, Line, Verb
+from metalswarm.actions import Action, Step, Verb
 from metalswarm.settings.sections.fencing import Fence
 from metalswarm.settings.spec import Fleet, HostFacts
 
@@ -13,12 +13,12 @@ def newly_fenced(old: Fleet, new: Fleet, fence: Fence) -> list[HostFacts]:
     return [host for host in candidates if host and host.fence is fence]
 
 
-def describe_fencing(old: Fleet, new: Fleet) -> Iterator[Line]:
+def describe_fencing(old: Fleet, new: Fleet) -> Iterator[Step]:
     for host in newly_fenced(old, new, Fence.BMC):
         text = f"{host.name}: WILL BE POWERED OFF through its BMC, without a shutdown, before it is replaced"
-        yield Line(text, [Action(Verb.POWER_OFF, host.name)])
+        yield Step(text, [Action(Verb.POWER_OFF, host.name)])
     for host in newly_fenced(old, new, Fence.CONFIRMED):
-        yield Line(f"{host.name}: COUNTS AS POWERED OFF on your word (fence: confirmed)")
+        yield Step(f"{host.name}: COUNTS AS POWERED OFF on your word (fence: confirmed)")
 
 
 def fence_edit(host: HostFacts, fence: Fence) -> str:

@@ -5,7 +5,7 @@ import json
 from collections.abc import Collection
 from dataclasses import dataclass
 
-from metalswarm.actions import Line, Verb, named
+from metalswarm.actions import Step, Verb, named
 from metalswarm.settings.spec import HookSpec, Moment
 
 RECORDS = "/var/lib/metalswarm/hooks"
@@ -20,21 +20,21 @@ def fingerprint(spec: HookSpec) -> str:
     return hashlib.sha256(json.dumps([spec.run, spec.update, spec.stdin]).encode()).hexdigest()[:12]
 
 
-def _describe(name: str, here: bool, when: str, verb: Verb) -> Line:
-    return Line(f"hook {name} runs{' on this machine' if here else ''} {when}", named([name], verb))
+def _describe(name: str, here: bool, when: str, verb: Verb) -> Step:
+    return Step(f"hook {name} runs{' on this machine' if here else ''} {when}", named([name], verb))
 
 
-def describe_end(name: str, hook: HookSpec, *, leaves: bool) -> Line:
+def describe_end(name: str, hook: HookSpec, *, leaves: bool) -> Step:
     """Describe the last command of a hook. Return an empty text if the host leaves and nothing runs.
 
     :param leaves: the host leaves or is reinstalled.
     """
     if leaves:
-        line = _describe(name, hook.here, "before leave", Verb.END_HOOK) if hook.last else Line("")
+        line = _describe(name, hook.here, "before leave", Verb.END_HOOK) if hook.last else Step("")
         return line if hook.here else line.doubting(line.will)
     if hook.delete:
         return _describe(name, hook.here, "its delete command", Verb.END_HOOK)
-    return Line(f"hook {name} is removed")
+    return Step(f"hook {name} is removed")
 
 
 @dataclass(frozen=True)
@@ -58,12 +58,12 @@ class HookChange:
         first = self.old is None or replaced
         return self.new.moment is not Moment.LEAVE and (first or not _RUNS.isdisjoint(keys))
 
-    def describe(self, keys: Collection[str], *, replaced: bool) -> tuple[Line, ...]:
+    def describe(self, keys: Collection[str], *, replaced: bool) -> tuple[Step, ...]:
         """Describe the commands that run, or a change that runs none."""
-        last = describe_end(self.name, self.old, leaves=True) if self.old and replaced else Line("")
+        last = describe_end(self.name, self.old, leaves=True) if self.old and replaced else Step("")
         if self.runs(keys, replaced=replaced):
             runs = _describe(self.name, self.new.here, self.new.moment.value, Verb.RUN_HOOK)
             if self.returns and self.new.moment is Moment.READY and not self.new.last:
-                runs = Line(f"{runs}, unless this system has run it", may=runs.will)
+                runs = Step(f"{runs}, unless this system has run it", may=runs.will)
             return (last, runs) if last else (runs,)
-        return (last or Line(f"hook {self.name} is {'updated' if self.old else 'added'}"),)
+        return (last or Step(f"hook {self.name} is {'updated' if self.old else 'added'}"),)

@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
-from metalswarm.actions import Line, Verb, on_hosts
+from metalswarm.actions import Step, Verb, on_hosts
 from metalswarm.cluster.quorum import Member, Membership, majority, tolerance
 
 
@@ -45,7 +45,7 @@ class Voters:
 
 
 @dataclass(frozen=True)
-class Step:
+class MembershipStep:
     """One membership change. Steps that change voters run one after the other.
 
     :ivar hosts: sorted names; several only where no voter changes.
@@ -77,7 +77,7 @@ class RackLoss:
         return majority(self.voters)
 
 
-def steps(old: Membership | None, new: Membership) -> tuple[Step, ...]:
+def steps(old: Membership | None, new: Membership) -> tuple[MembershipStep, ...]:
     """List every change of membership in the order of the run.
 
     Voters are added first, then removed, one at a time. A demotion, a removal and a reinstall of a voter wait until all
@@ -116,7 +116,7 @@ class _Walk:
     def before(self) -> Mapping[str, Member]:
         return self.old.members if self.old else {}
 
-    def steps(self) -> Iterator[Step]:
+    def steps(self) -> Iterator[MembershipStep]:
         before, after = self.before, self.new.members
         waiting = {name for name, member in after.items() if member.held and self._changes(name)}
         joiners = after.keys() - before.keys() - waiting
@@ -146,7 +146,7 @@ class _Walk:
         yield from self._together(Kind.LEAVE, leavers - old_voters)
         yield from self._together(Kind.WAIT, waiting)
 
-    def _one_by_one(self, kind: Kind, names: Collection[str]) -> Iterator[Step]:
+    def _one_by_one(self, kind: Kind, names: Collection[str]) -> Iterator[MembershipStep]:
         # Removing a failed voter costs no working vote, so failed voters are removed first and added last.
         adds = kind in (Kind.JOIN, Kind.RISE)
         for name in sorted(names, key=lambda name: (self._down(name) is adds, name)):
@@ -155,16 +155,16 @@ class _Walk:
             if kind is Kind.REINSTALL:
                 self.renewed.add(name)
                 touched |= self._gain(name, self._votes_after(name))
-            yield Step(kind, (name,), frozenset(touched), narrow[Vote.SWARM], narrow[Vote.CONSUL])
+            yield MembershipStep(kind, (name,), frozenset(touched), narrow[Vote.SWARM], narrow[Vote.CONSUL])
 
-    def _together(self, kind: Kind, names: Collection[str]) -> Iterator[Step]:
+    def _together(self, kind: Kind, names: Collection[str]) -> Iterator[MembershipStep]:
         if names:
             # Hosts without a vote wait until the cluster is formed. Voters whose hold ends now run by then.
             members = {**self.before, **self.new.members}
             swarm, consul = (
                 Voters(len(voting), sum(not members[name].down for name in voting)) for voting in self.voting.values()
             )
-            yield Step(kind, tuple(sorted(names)), frozenset(), swarm, consul)
+            yield MembershipStep(kind, tuple(sorted(names)), frozenset(), swarm, consul)
 
     def _move(self, kind: Kind, name: str) -> set[Vote]:
         """Apply the step up to the moment with the fewest voters, and return the raft groups that changed."""
@@ -248,7 +248,7 @@ _PLURAL = {
 }
 
 
-def summarise(old: Membership | None, new: Membership) -> tuple[Line, ...]:
+def summarise(old: Membership | None, new: Membership) -> tuple[Step, ...]:
     """Describe a membership change in a few lines; several steps that change voters are numbered in their order.
 
     Warnings come first, because Pulumi shows the last line longest.
@@ -259,10 +259,10 @@ def summarise(old: Membership | None, new: Membership) -> tuple[Line, ...]:
     voting = [step for step in planned if step.votes]
     alike = old is None or old.managers == old.consul_servers
     words = _Wording(old, new, alike and new.managers == new.consul_servers)
-    lines = [Line(text) for text in _racks(new, alike=words.alike)] if voting else []
+    lines = [Step(text) for text in _racks(new, alike=words.alike)] if voting else []
     ordered = words.voting_steps(voting, born=old is None)
     for number, line in enumerate(ordered, start=1):
-        lines.append(Line(f"{number}. {line}", line.will, line.may) if len(ordered) > 1 else line)
+        lines.append(Step(f"{number}. {line}", line.will, line.may) if len(ordered) > 1 else line)
     for step in planned:
         # An evicted host has a line of its own.
         hosts = tuple(name for name in step.hosts if step.kind is not Kind.WAIT or not new.members[name].evicted)
@@ -272,26 +272,26 @@ def summarise(old: Membership | None, new: Membership) -> tuple[Line, ...]:
     return tuple(lines)
 
 
-def joining(hosts: Collection[str], text: str) -> Line:
+def joining(hosts: Collection[str], text: str) -> Step:
     """Return a line about hosts that join. An engine or an agent that runs there already gets its new settings."""
-    return Line(text, on_hosts(hosts, Verb.JOIN), on_hosts(hosts, Verb.RESTART_ENGINE, Verb.RESTART_CONSUL))
+    return Step(text, on_hosts(hosts, Verb.JOIN), on_hosts(hosts, Verb.RESTART_ENGINE, Verb.RESTART_CONSUL))
 
 
-def leaving(hosts: Collection[str], text: str) -> Line:
+def leaving(hosts: Collection[str], text: str) -> Step:
     """Return a line about hosts that leave. Their engines stop, except kept ones."""
-    return Line(text, on_hosts(hosts, Verb.LEAVE), on_hosts(hosts, Verb.STOP_ENGINE))
+    return Step(text, on_hosts(hosts, Verb.LEAVE), on_hosts(hosts, Verb.STOP_ENGINE))
 
 
-def _announce(text: str, planned: Sequence[Step]) -> Line:
+def _announce(text: str, planned: Sequence[MembershipStep]) -> Step:
     """Return a line with the actions of steps of one kind."""
     hosts, first = [host for step in planned for host in step.hosts], planned[0]
     if first.kind in (Kind.RISE, Kind.FALL):
         verb = Verb.PROMOTE if first.kind is Kind.RISE else Verb.DEMOTE
         verbs = {Vote.SWARM: verb, Vote.CONSUL: Verb.RESTART_CONSUL}
-        return Line(text, on_hosts(hosts, *(verbs[vote] for vote in first.votes)))
+        return Step(text, on_hosts(hosts, *(verbs[vote] for vote in first.votes)))
     joins = joining(hosts if first.kind in (Kind.JOIN, Kind.REINSTALL) else (), text)
     leaves = leaving(hosts if first.kind in (Kind.LEAVE, Kind.REINSTALL) else (), text)
-    return Line(text, joins.will | leaves.will, joins.may | leaves.may)
+    return Step(text, joins.will | leaves.will, joins.may | leaves.may)
 
 
 def names_in_short(names: Sequence[str]) -> str:
@@ -310,11 +310,11 @@ class _Wording:
     def __init__(self, old: Membership | None, new: Membership, alike: bool) -> None:
         self.old, self.new, self.alike = old, new, alike
 
-    def voting_steps(self, voting: Sequence[Step], *, born: bool) -> list[Line]:
+    def voting_steps(self, voting: Sequence[MembershipStep], *, born: bool) -> list[Step]:
         if not born:
             return [_announce(f"{self.of(step)} ({self._counts(step)})", [step]) for step in voting]
         # A new cluster has no quorum to lose, so one line for each role is enough.
-        lines: dict[str, list[Step]] = {}
+        lines: dict[str, list[MembershipStep]] = {}
         for step in voting:
             lines.setdefault(self._predicate(step), []).append(step)
         return [
@@ -322,10 +322,10 @@ class _Wording:
             for what, group in lines.items()
         ]
 
-    def of(self, step: Step) -> str:
+    def of(self, step: MembershipStep) -> str:
         return sentence(step.hosts, self._predicate(step))
 
-    def _predicate(self, step: Step) -> str:
+    def _predicate(self, step: MembershipStep) -> str:
         name = step.hosts[0]
         was = self.old.members.get(name) if self.old else None
         will = self.new.members.get(name)
@@ -344,7 +344,7 @@ class _Wording:
         role = "manager" if member.manager else "worker"
         return f"{role} and Consul server" if member.consul_server and not self.alike else role
 
-    def _in_place(self, step: Step, was: Member, will: Member) -> str:
+    def _in_place(self, step: MembershipStep, was: Member, will: Member) -> str:
         rises = step.kind is Kind.RISE
         lines = []
         if was.manager is not rises and will.manager is rises:
@@ -353,7 +353,7 @@ class _Wording:
             lines.append("becomes Consul server" if rises else "becomes Consul client")
         return " and ".join(lines)
 
-    def _counts(self, step: Step) -> str:
+    def _counts(self, step: MembershipStep) -> str:
         away = step.kind is Kind.REINSTALL and self._is_voter(self.old, step) and self._is_voter(self.new, step)
         meanwhile = "meanwhile " if away else ""
         if self.alike:
@@ -362,12 +362,12 @@ class _Wording:
         return meanwhile + "; ".join(f"{vote}: {_count(voters)}" for vote, voters in groups if vote in step.votes)
 
     @staticmethod
-    def _is_voter(membership: Membership | None, step: Step) -> bool:
+    def _is_voter(membership: Membership | None, step: MembershipStep) -> bool:
         member = membership.members.get(step.hosts[0]) if membership else None
         return member is not None and (member.manager or member.consul_server)
 
 
-def _other(old: Membership | None, new: Membership) -> list[Line]:
+def _other(old: Membership | None, new: Membership) -> list[Step]:
     """Describe changes that affect neither votes nor membership."""
     before, after = (old.members if old else {}), new.members
     both = sorted(before.keys() & after.keys())
@@ -386,10 +386,10 @@ def _other(old: Membership | None, new: Membership) -> list[Line]:
             n for n in sorted(after) if after[n].kept and not (n in before and before[n].kept)
         ],
     }
-    found = [Line(sentence(names, what)) for what, names in lines.items() if names]
+    found = [Step(sentence(names, what)) for what, names in lines.items() if names]
     if taken := [n for n in both if before[n].kept and not after[n].kept]:
         text = sentence(taken, "has Docker Engine reconfigured and restarted")
-        found.append(Line(text, on_hosts(taken, Verb.RESTART_ENGINE), on_hosts(taken, Verb.DRAIN)))
+        found.append(Step(text, on_hosts(taken, Verb.RESTART_ENGINE), on_hosts(taken, Verb.DRAIN)))
     return found + _evicted(old, new)
 
 
@@ -422,7 +422,7 @@ def _racks(membership: Membership, *, alike: bool) -> list[str]:
     ]
 
 
-def _evicted(old: Membership | None, new: Membership) -> list[Line]:
+def _evicted(old: Membership | None, new: Membership) -> list[Step]:
     """Describe the voters that remain while hosts on hold are evicted."""
     out = {name for name, member in new.members.items() if member.evicted}
     before = {name for name, member in (old.members if old else {}).items() if member.evicted}

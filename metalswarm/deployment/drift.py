@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import product
 from typing import Any
 
-from metalswarm.actions import Line, Verb, named
+from metalswarm.actions import Step, Verb, named
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.digest import digest_with
 from metalswarm.compose.services.image_volumes import named_in
@@ -80,7 +80,7 @@ def _bare(value: Any) -> Any:
     return [_bare(member) for member in value] if isinstance(value, list) else value
 
 
-def describe_drift(deployed: Mapping[str, str], seen: Mapping[str, str]) -> Iterator[Line]:
+def describe_drift(deployed: Mapping[str, str], seen: Mapping[str, str]) -> Iterator[Step]:
     """Describe the services that somebody has changed or removed since the last update.
 
     :param deployed: digests after the last update.
@@ -91,7 +91,7 @@ def describe_drift(deployed: Mapping[str, str], seen: Mapping[str, str]) -> Iter
         marked = {name for name in differing if seen[name] == deployed[name] + mark}
         differing -= marked
         for name in sorted(marked):
-            yield Line(f"service {name} {repair}", may=named([name], Verb.UPDATE_SERVICE, Verb.OUTAGE))
+            yield Step(f"service {name} {repair}", may=named([name], Verb.UPDATE_SERVICE, Verb.OUTAGE))
     changed = sorted(differing)
     removed = sorted(deployed.keys() - seen.keys())
     for names, what, verb in ((removed, "removed", Verb.CREATE_SERVICE), (changed, "changed", Verb.UPDATE_SERVICE)):
@@ -100,7 +100,7 @@ def describe_drift(deployed: Mapping[str, str], seen: Mapping[str, str]) -> Iter
             subject = f"{'services' if several else 'service'} {names_in_short(names)}"
             was, them = ("were", "them") if several else ("was", "it")
             text = f"{subject} {was} {what} by hand; the next `pulumi up` restores {them}"
-            yield Line(text, named(names, verb), named(names, Verb.OUTAGE))
+            yield Step(text, named(names, verb), named(names, Verb.OUTAGE))
 
 
 def describe_left_alone(services: Sequence[str]) -> str:
@@ -111,14 +111,14 @@ def describe_left_alone(services: Sequence[str]) -> str:
     )
 
 
-def describe_leftovers(found: Collection[str], wanted: Collection[str]) -> Iterator[Line]:
+def describe_leftovers(found: Collection[str], wanted: Collection[str]) -> Iterator[Step]:
     """Describe the services of an earlier update that are back, as after the restore of a swarm.
 
     :param wanted: services of the files.
     """
     for name in sorted({*found} - {*wanted}):
         text = f"service {name} is left from an earlier update, and is removed unless the files have it"
-        yield Line(text, may=named([name], Verb.REMOVE_SERVICE, Verb.OUTAGE))
+        yield Step(text, may=named([name], Verb.REMOVE_SERVICE, Verb.OUTAGE))
     for name in sorted({*found} & {*wanted}):
         text = f"service {name} is left from an earlier update, and may restart"
-        yield Line(text, may=named([name], Verb.UPDATE_SERVICE, Verb.OUTAGE))
+        yield Step(text, may=named([name], Verb.UPDATE_SERVICE, Verb.OUTAGE))

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Collection, Mapping
 
-from metalswarm.actions import Line
+from metalswarm.actions import Step
 from metalswarm.model.service_state import KNOWN_TO_FAIL, TIME_LIMIT, ServiceState
 
 RETRY = "METALSWARM_RETRY"
@@ -29,12 +29,12 @@ def retry_command(stacks: Collection[str]) -> str:
     return f"`{RETRY}={','.join(sorted(stacks))} pulumi up`"
 
 
-def describe_stopped(stack: str) -> Line:
-    return Line(
+def describe_stopped(stack: str) -> Step:
+    return Step(
         f"stack {stack} stays as it is, because its release has failed and its files have not changed since, so this "
         f"update ends with an error. {retry_command([stack])} tries that release again"
     )
 
 
-def describe_retry(stack: str) -> Line:
-    return Line(f"the failed release of stack {stack} is tried again ({RETRY}), which may stop its last working tasks")
+def describe_retry(stack: str) -> Step:
+    return Step(f"the failed release of stack {stack} is tried again ({RETRY}), which may stop its last working tasks")

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from metalswarm.actions import Action, Line, Verb
+from metalswarm.actions import Action, Step, Verb
 
 
 @dataclass(frozen=True)
@@ -41,9 +41,9 @@ class EngineFacts:
         return () if self.is_kept else (*self.changes, *(text for text, applies in faults.items() if applies))
 
 
-def plan_restart(engine: EngineFacts) -> Line | None:
+def plan_restart(engine: EngineFacts) -> Step | None:
     """Return the restart, or None. An engine that is stopped only starts."""
     if not engine.reasons or engine.runs is False:
         return None
-    step = Line(f"Docker Engine restarts ({'; '.join(engine.reasons)})", [Action(Verb.RESTART_ENGINE)])
+    step = Step(f"Docker Engine restarts ({'; '.join(engine.reasons)})", [Action(Verb.RESTART_ENGINE)])
     return step if engine.runs and not engine.may_be_current else step.doubting(step.will)

@@ -16,7 +16,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from metalswarm.actions import Line
+from metalswarm.actions import Step
 from metalswarm.cluster.verdict import Difference
 from metalswarm.settings.access import Access
 from metalswarm.settings.codec import decode, encode
@@ -100,21 +100,21 @@ class Feature[Spec, Seen](ABC):
         return json.dumps(encode(spec), sort_keys=True)
 
     @abstractmethod
-    def describe(self, old: Spec | None, new: Spec | None, *, first: bool) -> Line | None:
+    def describe(self, old: Spec | None, new: Spec | None, *, first: bool) -> Step | None:
         """Return the line of the preview, with the actions that an update may record.
 
         :param old: also None if it is not known what the host has.
         :param first: the host is new to the stack, or gets a new system.
         """
 
-    def describe_outages(self, fleet: Fleet, updates: Mapping[str, StacksUpdate]) -> Iterable[Line]:
+    def describe_outages(self, fleet: Fleet, updates: Mapping[str, StacksUpdate]) -> Iterable[Step]:
         """Return lines of the preview for deployments that interrupt the feature.
 
         :param updates: by cluster.
         """
         return ()
 
-    def describe_services(self, old: Fleet, new: Fleet, updates: Mapping[str, StacksUpdate]) -> Iterable[Line]:
+    def describe_services(self, old: Fleet, new: Fleet, updates: Mapping[str, StacksUpdate]) -> Iterable[Step]:
         """Return lines of the preview about the feature's effect on services. They follow those of the deployments."""
         return ()
 
@@ -197,7 +197,7 @@ class MemberChange:
     features: Mapping[str, Any] | None = None
 
 
-class Step(ABC):
+class HostStep(ABC):
     """A change of a host. The rollout calls these methods in their order; each can run again after a crash."""
 
     def __init__(self, ctx: Context, access: Access) -> None:
@@ -222,7 +222,7 @@ class Step(ABC):
         """Prove the change, after the reboot if there is one."""
 
 
-class OnHost[Spec, Seen](Step):
+class OnHost[Spec, Seen](HostStep):
     """A feature on one host. :meth:`apply` removes a removable feature whose spec is None.
 
     :ivar warnings: for the operator, about a change that has worked.

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from importlib import import_module
 from typing import Any
 
-from metalswarm.actions import Line
+from metalswarm.actions import Step
 from metalswarm.cluster.diff import BEGUN
 from metalswarm.features import NAMES
 from metalswarm.features.contract import Feature, FeatureChange
@@ -72,7 +72,7 @@ def configured(fleet: Fleet, host: str) -> Changes:
     return [FeatureChange(feature, spec, spec) for feature, spec in specs]
 
 
-def describe_features(changes: Changes) -> Iterator[tuple[Feature[Any, Any], Line]]:
+def describe_features(changes: Changes) -> Iterator[tuple[Feature[Any, Any], Step]]:
     """Yield the lines of the preview."""
     for change in changes:
         feature, same = change.feature, change.old == change.new
@@ -80,8 +80,8 @@ def describe_features(changes: Changes) -> Iterator[tuple[Feature[Any, Any], Lin
         line = feature.describe(None if same else change.old, change.new, first=change.first)
         if line and (change.old != change.new or change.doubt):
             text = f"{line}, because {change.doubt}" if same else line
-            yield feature, Line(text, may=line.will | line.may) if change.doubt else line
+            yield feature, Step(text, may=line.will | line.may) if change.doubt else line
         if change.outdated:
-            yield feature, Line(f"`{feature.name}` is updated to revision {feature.revision} (no service restarts)")
+            yield feature, Step(f"`{feature.name}` is updated to revision {feature.revision} (no service restarts)")
             if feature.first_revision and not change.old_revision:
-                yield feature, Line(feature.first_revision)
+                yield feature, Step(feature.first_revision)

@@ -6,7 +6,7 @@ from enum import StrEnum
 from fnmatch import fnmatchcase
 from typing import Any
 
-from metalswarm.actions import Action, Line, Verb
+from metalswarm.actions import Action, Step, Verb
 from metalswarm.cluster.hooks import HookChange
 from metalswarm.docker.restart import EngineFacts, plan_restart
 from metalswarm.docker.spec import describe_fixes
@@ -43,12 +43,12 @@ class Change:
     resource: str
     operation: Operation
     keys: tuple[str, ...] = ()
-    disrupts: tuple[Line, ...] = ()
+    disrupts: tuple[Step, ...] = ()
     explained: tuple[str, ...] = ()
     disks: DiskLoss = DiskLoss.NONE
     power: str = ""
     first_power: str = ""
-    settings: tuple[Line, ...] = ()
+    settings: tuple[Step, ...] = ()
     drift: tuple[str, ...] = ()
     hook: HookChange | None = None
     install: InstallSpec | None = None
@@ -61,7 +61,7 @@ class Change:
         return self.resource == "BootDevice" and (self.operation is Operation.CREATE or self.replaced)
 
     @property
-    def hooks(self) -> tuple[Line, ...]:
+    def hooks(self) -> tuple[Step, ...]:
         """Descriptions of what happens to a hook."""
         return self.hook.describe(self.keys, replaced=self.operation is Operation.REPLACE) if self.hook else ()
 
@@ -90,7 +90,7 @@ _CERTIFICATE = {
 }
 
 
-def disruptions(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection[str]) -> tuple[Line, ...]:
+def disruptions(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection[str]) -> tuple[Step, ...]:
     """Describe the updates that interrupt a host's services.
 
     :param old: outputs of the resource.
@@ -135,7 +135,7 @@ def _installed_version_stays(old: Mapping[str, Any], new: Mapping[str, Any]) -> 
     return fnmatchcase(installed, old["version"]) and fnmatchcase(installed, new["version"])
 
 
-def _consul_restart(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection[str]) -> Line | None:
+def _consul_restart(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection[str]) -> Step | None:
     reasons = []
     if "access" in keys and "artifact" in old and _new_address(old, new).text:
         reasons.append("new address")
@@ -144,16 +144,16 @@ def _consul_restart(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collec
         reasons.append(" to ".join(versions))
     if not reasons:
         return None
-    return Line(f"the Consul agent restarts ({'; '.join(reasons)})", [Action(Verb.RESTART_CONSUL)])
+    return Step(f"the Consul agent restarts ({'; '.join(reasons)})", [Action(Verb.RESTART_CONSUL)])
 
 
-def _rejoin(old: Mapping[str, Any], new: Mapping[str, Any]) -> Line | None:
+def _rejoin(old: Mapping[str, Any], new: Mapping[str, Any]) -> Step | None:
     why = joins_again(old, new)
     if not why:
         return None
     exception = ", unless the quorum needs it" if new["role"] == "manager" else ""
     text = f"the {new['role']} leaves its swarm and joins again{exception} ({why})"
-    line = Line(text, [Action(Verb.LEAVE), Action(Verb.JOIN)])
+    line = Step(text, [Action(Verb.LEAVE), Action(Verb.JOIN)])
     return line.doubting(line.will) if exception or _new_address(old, new).may_stay else line
 
 

@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 
-from metalswarm.actions import Action, Line, Verb, on_hosts
+from metalswarm.actions import Action, Step, Verb, on_hosts
 from metalswarm.cluster.dissolving import SwarmContents
 from metalswarm.cluster.fleet_plan import NO_HOSTS
 from metalswarm.cluster.partial import Part
@@ -73,7 +73,7 @@ class Destruction:
     def leavers(self) -> Leavers:
         return find_leavers(DeleteReason.DESTROYED, self.last, self.now, self._deleted)
 
-    def summarise(self, observed: Mapping[str, SwarmContents], contents: Mapping[str, str]) -> tuple[Line, ...]:
+    def summarise(self, observed: Mapping[str, SwarmContents], contents: Mapping[str, str]) -> tuple[Step, ...]:
         """Describe the deletion in the order of its risks.
 
         :param observed: contents of each cluster, as the last update has seen them.
@@ -142,16 +142,16 @@ class Destruction:
     def _erased_members(self, cluster: str) -> list[str]:
         return [host for host in self.leavers.erased if self.leavers.machines[host].assignment == cluster]
 
-    def _erased(self, observed: Mapping[str, SwarmContents]) -> Iterator[Line]:
+    def _erased(self, observed: Mapping[str, SwarmContents]) -> Iterator[Step]:
         """Name every erased host, however many there are."""
         if not (hosts := self.leavers.erased):
             return
         text = f"{', '.join(hosts)}: WILL BE REINSTALLED, {self._losses(sorted(self.last.clusters), observed)}"
-        line = Line(text, on_hosts(hosts, Verb.INSTALL), on_hosts(hosts, *_WITH_INSTALL))
+        line = Step(text, on_hosts(hosts, Verb.INSTALL), on_hosts(hosts, *_WITH_INSTALL))
         yield line.doubting(on_hosts(self.leavers.begun, Verb.INSTALL))
         for cluster in self.last.clusters.values():
             if keepers := [host for host in hosts if host in cluster.volume_keepers]:
-                yield Line(f"{cluster.name}: the volume backups on {', '.join(keepers)} WILL BE ERASED, without a copy")
+                yield Step(f"{cluster.name}: the volume backups on {', '.join(keepers)} WILL BE ERASED, without a copy")
 
     def _losses(self, clusters: Collection[str], observed: Mapping[str, SwarmContents]) -> str:
         """Name the volumes on erased hosts. Name the others too, because another machine may have moved them."""
@@ -166,7 +166,7 @@ class Destruction:
         possibly = f"; also lost if stored there: {', '.join(others)}" if others else ""
         return f"all data there is lost{including}{possibly}"
 
-    def _unapplied(self) -> Iterator[Line]:
+    def _unapplied(self) -> Iterator[Step]:
         """Name the hosts whose `on_destroy` was edited without an update."""
         edits: dict[tuple[str, str], list[str]] = {}
         for name, stored in sorted(self.leavers.machines.items()):
@@ -174,26 +174,26 @@ class Destruction:
             if wanted and wanted.on_destroy is not stored.on_destroy and name not in self.leavers.untouched:
                 edits.setdefault((stored.on_destroy, wanted.on_destroy), []).append(name)
         for (old, new), hosts in edits.items():
-            yield Line(f"{names_in_short(hosts)}: `on_destroy: {old}` applies until `pulumi up` has stored `{new}`")
+            yield Step(f"{names_in_short(hosts)}: `on_destroy: {old}` applies until `pulumi up` has stored `{new}`")
 
-    def _earlier_runs(self) -> Iterator[Line]:
+    def _earlier_runs(self) -> Iterator[Step]:
         if self.built.stored is None:
-            yield Line("the state cannot be read, so this summary assumes that the last update has finished")
+            yield Step("the state cannot be read, so this summary assumes that the last update has finished")
             return
         stored = {resource.host for resource in self.built.stored}
         if gone := sorted(self.last.hosts.keys() - stored):
-            yield Line(f"{sentence(gone, 'has left this stack already')}, in an earlier destroy")
+            yield Step(f"{sentence(gone, 'has left this stack already')}, in an earlier destroy")
         begun = {resource.host for resource in self._deleted.killed if resource.operation == "delete"}
         if unfinished := sorted(stored & begun):
-            yield Line(f"{sentence(unfinished, 'is partly deleted')} by a killed run; this one deletes the rest")
+            yield Step(f"{sentence(unfinished, 'is partly deleted')} by a killed run; this one deletes the rest")
 
-    def _clusters(self, contents: Mapping[str, str]) -> Iterator[Line]:
+    def _clusters(self, contents: Mapping[str, str]) -> Iterator[Step]:
         for cluster, hosts in sorted(self._members.items()):
             yield describe_deleted_cluster(cluster, self._name_of(cluster), hosts)
             if cluster in contents:
-                yield Line(contents[cluster])
+                yield Step(contents[cluster])
 
-    def _docker_stacks(self) -> Iterator[Line]:
+    def _docker_stacks(self) -> Iterator[Step]:
         """Name the Docker stacks that are removed from a cluster that stays."""
         for cluster, stacks in sorted(self.built.stacks.items()):
             if cluster not in self._members and self._selects("DockerStacks", cluster):
@@ -202,7 +202,7 @@ class Destruction:
                 named = f" ({', '.join(services)})" if services else ""
                 text = f"{what} WILL BE REMOVED with all services{named}; the hosts keep the volumes"
                 ends = [Action(verb, cluster, "*") for verb in (Verb.REMOVE_SERVICE, Verb.OUTAGE)]
-                yield Line(f"{self._name_of(cluster)}: {text}", may=ends)
+                yield Step(f"{self._name_of(cluster)}: {text}", may=ends)
 
     def _stopped_engines(self) -> list[str]:
         if self._deleted.stored is None:
@@ -220,11 +220,11 @@ class Destruction:
             if facts and facts.bmc and not is_left_alone(self.now, host):
                 yield host
 
-    def _boot_services(self) -> Iterator[Line]:
+    def _boot_services(self) -> Iterator[Step]:
         places = {f"{boot.place} ({boot.interface})": None for boot in self.last.boot if self._selects("BootService")}
-        return (Line(f"the boot service is removed from {place}") for place in places)
+        return (Step(f"the boot service is removed from {place}") for place in places)
 
-    def _hooks(self) -> Iterator[Line]:
+    def _hooks(self) -> Iterator[Step]:
         """Name the last commands of hooks. A destroy skips a hook that the settings of its host no longer have."""
         stored = tuple(
             hook
@@ -237,9 +237,9 @@ class Destruction:
         for command, hosts in sorted(hook_commands(self.last, without_hosts, (), built, lambda _: False).items()):
             yield command.on(sorted(hosts)).doubting(begun)
 
-    def _kept_disks(self) -> Iterator[Line]:
+    def _kept_disks(self) -> Iterator[Step]:
         if hosts := sorted(self._leaving_hosts.difference(self.leavers.erased, self._erased_before())):
-            yield Line(f"systems, volumes and images stay on the disks of {names_in_short(hosts)}")
+            yield Step(f"systems, volumes and images stay on the disks of {names_in_short(hosts)}")
             for known in self.volumes.values():
                 yield from describe_leftovers(known, hosts)
 

@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import NamedTuple, Protocol
 
-from metalswarm.actions import Line, Verb, on_hosts
+from metalswarm.actions import Step, Verb, on_hosts
 from metalswarm.cluster.fleet_plan import FleetPlan
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.machine.plan import DiskLoss, disk_loss, is_left_alone
@@ -114,7 +114,7 @@ def describe_disks(
     installed: Mapping[str, Installed],
     killed: Collection[str] = (),
     claimed: Mapping[str, str] | None = None,
-) -> Iterator[Line]:
+) -> Iterator[Step]:
     """Describe what happens to disks, erased ones first.
 
     :param killed: hosts whose installation a killed update may have begun or finished.
@@ -138,7 +138,7 @@ def describe_disks(
 
 def _reinstalls(
     names: Collection[str], installs: Mapping[str, InstallSpec | None], killed: Collection[str]
-) -> Iterator[Line]:
+) -> Iterator[Step]:
     for install, hosts in _by_install(names, installs):
         what = f" with {install}; all data there" if install else ", all data"
         if certain := [host for host in hosts if host not in killed]:
@@ -148,7 +148,7 @@ def _reinstalls(
             yield _line(begun, text, may=[Verb.INSTALL, *_POWER])
 
 
-def _first_installs(names: Collection[str], installs: Mapping[str, InstallSpec | None]) -> Iterator[Line]:
+def _first_installs(names: Collection[str], installs: Mapping[str, InstallSpec | None]) -> Iterator[Step]:
     for install, hosts in _by_install(names, installs):
         what = f" with {install}; all data there is lost" if install else ", the disks are erased"
         # Neither the state nor the host records know such a system after their loss, or after a killed update.
@@ -158,7 +158,7 @@ def _first_installs(names: Collection[str], installs: Mapping[str, InstallSpec |
 
 def _claimed_hosts(
     claimed: Mapping[str, str], erased: Erased, installs: Mapping[str, InstallSpec | None]
-) -> Iterator[Line]:
+) -> Iterator[Step]:
     """Describe new hosts that may have another stack's ownership marker, which only the update can read."""
     for file in sorted({*claimed.values()}):
         hosts = [name for name in claimed if claimed[name] == file]
@@ -171,21 +171,21 @@ def _claimed_hosts(
             yield _line(blank, text, may=[Verb.INSTALL, *_POWER])
 
 
-def _repeated_installs(names: Collection[str], installs: Mapping[str, InstallSpec | None]) -> Iterator[Line]:
+def _repeated_installs(names: Collection[str], installs: Mapping[str, InstallSpec | None]) -> Iterator[Step]:
     for install, hosts in _by_install(names, installs):
         what = f" with {install}; all data there is lost" if install else ""
         unless = "unless the system from the last attempt answers now"
         yield _line(hosts, f"WILL BE INSTALLED again{what}, {unless}", may=[Verb.INSTALL, *_POWER])
 
 
-def _over_ssh(new: Fleet, erased: Erased) -> Iterator[Line]:
+def _over_ssh(new: Fleet, erased: Erased) -> Iterator[Step]:
     if hosts := [name for names in erased for name in names if new.installs_over_ssh(name)]:
         yield _line(hosts, "installed over SSH by kexec; after a power cut during it, only a rescue system helps")
     if copied := [name for name in hosts if not (name in new.hosts and new.hosts[name].network)]:
         yield _line(copied, "the new system gets the network of the running one, unless `user_data` has one")
 
 
-def _from_media(new: Fleet, erased: Erased) -> Iterator[Line]:
+def _from_media(new: Fleet, erased: Erased) -> Iterator[Step]:
     services = {
         name: new.boot_service(facts.access) for names in erased for name in names if (facts := new.facts(name))
     }
@@ -193,18 +193,18 @@ def _from_media(new: Fleet, erased: Erased) -> Iterator[Line]:
         yield _line(hosts, "installed from a virtual CD; the BMC's other CDs are ejected")
 
 
-def _spared_disks(installs: Mapping[str, InstallSpec | None]) -> Iterator[Line]:
+def _spared_disks(installs: Mapping[str, InstallSpec | None]) -> Iterator[Step]:
     if spared := [name for name, install in installs.items() if install and install.spares_disks]:
         what = "UUIDs and labels that clash with the new system are changed; their data stays"
         yield _line(spared, f"on the other disks, {what}")
 
 
-def _abandoned_install(host: str, begun: int, wanted: int) -> Line:
+def _abandoned_install(host: str, begun: int, wanted: int) -> Step:
     text = f"the installation of generation {begun} did not finish, and is not repeated with generation: {wanted}"
     return _line([host], text, may=_POWER)
 
 
-def _unknown_servers(new: Fleet, erased: Erased, changes: Collection[Change]) -> Iterator[Line]:
+def _unknown_servers(new: Fleet, erased: Erased, changes: Collection[Change]) -> Iterator[Step]:
     """Describe new and replaced servers, whose disks no record knows."""
     replaced = {change.host for change in changes if change.replaced}
     arriving = {change.host for change in changes if change.disks is DiskLoss.FIRST} | replaced
@@ -224,7 +224,7 @@ def _unknown_servers(new: Fleet, erased: Erased, changes: Collection[Change]) ->
         yield _line(replaced, "replaced; the old server is switched off, if its BMC answers", may=_POWER)
 
 
-def _recognised_systems(changes: Collection[Change]) -> Iterator[Line]:
+def _recognised_systems(changes: Collection[Change]) -> Iterator[Step]:
     stays: dict[int, list[str]] = {}
     for change in changes:
         if change.stays:
@@ -297,6 +297,6 @@ def _by_install(
         yield install, [host for host in hosts if installs.get(host) == install]
 
 
-def _line(hosts: Iterable[str], what: str, *, will: Iterable[Verb] = (), may: Iterable[Verb] = ()) -> Line:
+def _line(hosts: Iterable[str], what: str, *, will: Iterable[Verb] = (), may: Iterable[Verb] = ()) -> Step:
     names = tuple(sorted(set(hosts)))
-    return Line(f"{names_in_short(names)}: {what}", on_hosts(names, *will), on_hosts(names, *may))
+    return Step(f"{names_in_short(names)}: {what}", on_hosts(names, *will), on_hosts(names, *may))

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from metalswarm.actions import Line, Verb
+from metalswarm.actions import Step, Verb
 from metalswarm.cluster.diff import BEGUN
 from metalswarm.cluster.hooks import describe_end
 from metalswarm.cluster.preview import names_in_short
@@ -19,14 +19,14 @@ class HookCommand:
     :ivar skips_unreachable: the update continues without it if a host does not answer.
     """
 
-    line: Line
+    line: Step
     skips_unreachable: bool = False
 
     @classmethod
-    def of(cls, line: Line) -> HookCommand:
+    def of(cls, line: Step) -> HookCommand:
         return cls(line, skips_unreachable=any(action.verb is Verb.END_HOOK for action in line.may))
 
-    def on(self, hosts: Sequence[str]) -> Line:
+    def on(self, hosts: Sequence[str]) -> Step:
         exception = " (skipped if a host is unreachable)" if self.skips_unreachable else ""
         return self.line.about(hosts, f"{self.line}: {names_in_short(hosts)}{exception}")
 
@@ -56,7 +56,7 @@ def _ending(old: Fleet, new: Fleet, changes: Collection[Change], built: Built) -
             continue
         if line.will and (name, hook) in failed:
             # The state keeps a hook with `drain` whose command has failed, but there is nothing to undo.
-            yield name, HookCommand(Line(f"{line}, if it has ever succeeded", may=line.will))
+            yield name, HookCommand(Step(f"{line}, if it has ever succeeded", may=line.will))
         else:
             yield name, HookCommand.of(line)
 

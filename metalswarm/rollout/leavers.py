@@ -7,7 +7,7 @@ if that update did not finish, or if the host was on hold.
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
-from metalswarm.actions import Action, Line, Verb, on_hosts
+from metalswarm.actions import Action, Step, Verb, on_hosts
 from metalswarm.cluster.preview import leaving, names_in_short, sentence
 from metalswarm.machine.plan import DeleteReason, is_left_alone, leave_action, possible_action
 from metalswarm.machine.spec import MachineSpec, generation_of
@@ -72,21 +72,21 @@ def _spec(power: Resource) -> MachineSpec:
     return replace(decode(MachineSpec, {"bmc": None, **power.props}), generation=generation_of(incarnation))
 
 
-def describe_leavers(leavers: Leavers, hosts: Collection[str]) -> Iterator[Line]:
+def describe_leavers(leavers: Leavers, hosts: Collection[str]) -> Iterator[Step]:
     """Describe those of these hosts that are not erased."""
     if untouched := sorted(leavers.untouched.intersection(hosts)):
-        yield Line(f"{sentence(untouched, 'is removed from this stack')}, without a change (on hold or lost)")
+        yield Step(f"{sentence(untouched, 'is removed from this stack')}, without a change (on hold or lost)")
     kept = {*hosts}.difference(untouched, leavers.switched_off, leavers.erased)
     if on := sorted(name for name, spec in leavers.machines.items() if name in kept and spec.power is PowerState.ON):
-        yield Line(f"{sentence(on, 'leaves this stack')} and {'keep' if len(on) > 1 else 'keeps'} running")
+        yield Step(f"{sentence(on, 'leaves this stack')} and {'keep' if len(on) > 1 else 'keeps'} running")
     if others := sorted(kept.difference(on)):
-        yield Line(sentence(others, "leaves this stack without a change of power"))
+        yield Step(sentence(others, "leaves this stack without a change of power"))
     if off := [name for name in leavers.switched_off if name in hosts]:
         text = f"{sentence(off, 'leaves this stack')} and {'are' if len(off) > 1 else 'is'} switched off"
-        yield Line(text, on_hosts(off, Verb.POWER_OFF)).doubting(on_hosts(leavers.begun, Verb.POWER_OFF))
+        yield Step(text, on_hosts(off, Verb.POWER_OFF)).doubting(on_hosts(leavers.begun, Verb.POWER_OFF))
 
 
-def describe_deleted_cluster(cluster: str, name: str, hosts: Collection[str]) -> Line:
+def describe_deleted_cluster(cluster: str, name: str, hosts: Collection[str]) -> Step:
     """Describe the end of a cluster.
 
     :param cluster: its id.
@@ -94,19 +94,19 @@ def describe_deleted_cluster(cluster: str, name: str, hosts: Collection[str]) ->
     line = leaving(hosts, f"{name}: WILL BE DELETED with its services, secrets and configs")
     # The last managers and dead hosts take no step to leave.
     ends = [Action(verb, cluster, "*") for verb in (Verb.REMOVE_SERVICE, Verb.OUTAGE)]
-    return Line(f"{line}; {sentence(sorted(hosts), 'leaves')}", may=[*line.will, *line.may, *ends])
+    return Step(f"{line}; {sentence(sorted(hosts), 'leaves')}", may=[*line.will, *line.may, *ends])
 
 
-def describe_stopped_engines(hosts: Collection[str], erased: Collection[str]) -> Iterator[Line]:
+def describe_stopped_engines(hosts: Collection[str], erased: Collection[str]) -> Iterator[Step]:
     """Describe the end of Docker Engine on these hosts. A host that is off or dead has no engine to stop."""
     for names, ending in (({*hosts} - {*erased}, ", its data stays"), ({*hosts} & {*erased}, " before the reinstall")):
         if names:
             text = f"{names_in_short(sorted(names))}: Docker Engine is stopped{ending}"
-            yield Line(text, may=on_hosts(names, Verb.STOP_ENGINE))
+            yield Step(text, may=on_hosts(names, Verb.STOP_ENGINE))
 
 
-def describe_fenced(hosts: Iterable[str]) -> Iterator[Line]:
+def describe_fenced(hosts: Iterable[str]) -> Iterator[Step]:
     """Describe hosts that leave a swarm and should keep running."""
     if names := sorted(hosts):
         text = f"{sentence(names, 'may be switched off')} if unreachable, so that no task runs twice"
-        yield Line(text, may=on_hosts(names, Verb.POWER_OFF))
+        yield Step(text, may=on_hosts(names, Verb.POWER_OFF))

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
-from metalswarm.actions import Action, Line, Verb
+from metalswarm.actions import Action, Step, Verb
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.rollout_state.plan import plan_waves, slot_of
 from metalswarm.machine.plan import DiskLoss
@@ -19,7 +19,7 @@ class Restart:
     :ivar shares_drain: this happens in the drain for a host's features.
     """
 
-    reason: Line
+    reason: Step
     hosts: list[str]
     drained: bool
     shares_drain: bool
@@ -27,7 +27,7 @@ class Restart:
 
 def plan_restarts(fleet: Fleet, changes: Sequence[Change], hook_drains: Callable[[Change], bool]) -> list[Restart]:
     """Return the interruptions in the order in which a host gets them."""
-    hosts: dict[tuple[Line, bool], list[str]] = {}
+    hosts: dict[tuple[Step, bool], list[str]] = {}
     for host, reason in _reasons(changes, hook_drains):
         is_member = host in fleet.hosts and bool(fleet.hosts[host].cluster)
         hosts.setdefault((reason, is_member), []).append(host)
@@ -41,7 +41,7 @@ def plan_restarts(fleet: Fleet, changes: Sequence[Change], hook_drains: Callable
     return sorted(restarts, key=lambda restart: (restart.reason in later, Action(Verb.REBOOT) in restart.reason.will))
 
 
-def describe_restarts(fleet: Fleet, restarts: Sequence[Restart]) -> Iterator[Line]:
+def describe_restarts(fleet: Fleet, restarts: Sequence[Restart]) -> Iterator[Step]:
     drained_already: set[str] = set()
     for restart in restarts:
         reason, hosts = restart.reason, set(restart.hosts)
@@ -54,10 +54,10 @@ def describe_restarts(fleet: Fleet, restarts: Sequence[Restart]) -> Iterator[Lin
             drained_already |= hosts
         # No promise: a swarm without a leader cannot drain a host.
         drain = [Action(Verb.DRAIN)] if restart.drained else []
-        yield Line(reason, reason.will, [*reason.may, *drain]).about(hosts, text)
+        yield Step(reason, reason.will, [*reason.may, *drain]).about(hosts, text)
 
 
-def _reasons(changes: Sequence[Change], hook_drains: Callable[[Change], bool]) -> Iterator[tuple[str, Line]]:
+def _reasons(changes: Sequence[Change], hook_drains: Callable[[Change], bool]) -> Iterator[tuple[str, Step]]:
     reinstalls = sum(change.disks is DiskLoss.REINSTALL for change in changes)
     for change in changes:
         yield from ((change.host, reason) for reason in change.disrupts)
@@ -65,16 +65,16 @@ def _reasons(changes: Sequence[Change], hook_drains: Callable[[Change], bool]) -
             yield from ((change.host, command) for command in change.hooks)
         # The order of a single reinstall needs no line.
         if change.disks is DiskLoss.REINSTALL and reinstalls > 1:
-            yield change.host, Line("the host is reinstalled")
+            yield change.host, Step("the host is reinstalled")
 
 
-def _in_first_drain(changes: Sequence[Change], hook_drains: Callable[[Change], bool]) -> set[Line]:
+def _in_first_drain(changes: Sequence[Change], hook_drains: Callable[[Change], bool]) -> set[Step]:
     """Return the reasons of features and of Docker Engine, unless a hook without `drain` runs between the two."""
     split_hosts = {
         change.host for change in changes if change.hooks and not hook_drains(change) and not _is_tuning(change)
     }
-    shared: set[Line] = set()
-    separate: set[Line] = set()
+    shared: set[Step] = set()
+    separate: set[Step] = set()
     for change in changes:
         if change.resource in ("HostReady", "DockerEngine"):
             shared.update(change.disrupts)

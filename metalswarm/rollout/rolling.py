@@ -12,7 +12,7 @@ from metalswarm.cluster.rollout_state.trials import Edit, Layer
 from metalswarm.consul.renew import renew_expired
 from metalswarm.context import Context
 from metalswarm.errors import Cancelled, MetalError
-from metalswarm.features.contract import Step
+from metalswarm.features.contract import HostStep
 from metalswarm.host.reboot import reboot
 from metalswarm.machine.console_log import showing_console
 from metalswarm.rollout.comeback import admit, check_and_return, finish
@@ -26,7 +26,7 @@ from metalswarm.settings.access import Access
 
 
 @contextmanager
-def roll(node: RolledNode, why: str, steps: Sequence[Step] = (), edits: Sequence[Edit] = ()) -> Iterator[None]:
+def roll(node: RolledNode, why: str, steps: Sequence[HostStep] = (), edits: Sequence[Edit] = ()) -> Iterator[None]:
     """Take a host out of service once, for the block and all steps.
 
     :param edits: identify the change; by default, the layer's settings and `why` do.

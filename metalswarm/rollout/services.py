@@ -3,7 +3,7 @@
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import replace
 
-from metalswarm.actions import Action, Line, Verb
+from metalswarm.actions import Action, Step, Verb
 from metalswarm.cluster.fleet_plan import FleetPlan, is_same_plan
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.previews.changes import StacksUpdate
@@ -24,14 +24,14 @@ def with_registered(
 
 def describe_losses(
     old: FleetPlan, new: FleetPlan, updates: Mapping[str, StacksUpdate], built: Built
-) -> Iterator[Line]:
+) -> Iterator[Step]:
     """Describe stacks and services that are removed or interrupted."""
     yield from _without_stacks(old, new, built)
     yield from _of_each(new, updates, StacksUpdate.losses)
     yield from _taken_back(old, new, updates)
 
 
-def describe_additions(new: FleetPlan, updates: Mapping[str, StacksUpdate]) -> Iterator[Line]:
+def describe_additions(new: FleetPlan, updates: Mapping[str, StacksUpdate]) -> Iterator[Step]:
     """Describe changes that interrupt nothing."""
     yield from _of_each(new, updates, StacksUpdate.additions)
 
@@ -42,7 +42,7 @@ _RESOURCES = {"DockerStacks": "the deployment of Docker stacks"}
 _TOLD = ("identity", "parent_id", "rejoin", "rotation", "services", "stacks", "workers")
 
 
-def describe_clusters(new: FleetPlan, updates: Mapping[tuple[str, str], Collection[str]]) -> Iterator[Line]:
+def describe_clusters(new: FleetPlan, updates: Mapping[tuple[str, str], Collection[str]]) -> Iterator[Step]:
     """Describe updates of resources that belong to no host, as far as no other line does.
 
     :param updates: changed inputs and drifted outputs, by cluster and type.
@@ -51,10 +51,10 @@ def describe_clusters(new: FleetPlan, updates: Mapping[tuple[str, str], Collecti
         name = new.fleet.clusters[cluster].name if cluster in new.fleet.clusters else cluster
         if resource == "PortainerEnvironment":
             text = f"{name}: Portainer's environment is checked; its agents restart if they miss a node or its role"
-            yield Line(text, may=[Action(Verb.UPDATE_SERVICE, cluster, PORTAINER_AGENTS)])
+            yield Step(text, may=[Action(Verb.UPDATE_SERVICE, cluster, PORTAINER_AGENTS)])
             continue
         if "seed_number" in keys:
-            yield Line(
+            yield Step(
                 f"{name}: seed {new.fleet.seed_number} replaces all certificates and tokens; old ones stop working"
             )
             continue
@@ -65,23 +65,23 @@ def describe_clusters(new: FleetPlan, updates: Mapping[tuple[str, str], Collecti
                 if left == ["begun"]
                 else (f"is updated in place ({', '.join(left)})")
             )
-            yield Line(f"{name}: {_RESOURCES.get(resource, resource)} {what}")
+            yield Step(f"{name}: {_RESOURCES.get(resource, resource)} {what}")
         if resource == "DockerStacks" and "rejoin" in keys:
             text = f"{name}: if the only manager is reinstalled, all services stop, and the stacks are deployed again"
-            yield Line(text, may=[Action(verb, cluster, "*") for verb in (Verb.CREATE_SERVICE, Verb.OUTAGE)])
+            yield Step(text, may=[Action(verb, cluster, "*") for verb in (Verb.CREATE_SERVICE, Verb.OUTAGE)])
         if resource == "Rebalance":
             text = f"{name}: tasks of replicated services may move to new workers (rebalance)"
-            yield Line(text, may=[Action(Verb.REBALANCE, cluster, "*")])
+            yield Step(text, may=[Action(Verb.REBALANCE, cluster, "*")])
 
 
 def _of_each(
-    new: FleetPlan, updates: Mapping[str, StacksUpdate], describe: Callable[[StacksUpdate], Iterator[Line]]
-) -> Iterator[Line]:
+    new: FleetPlan, updates: Mapping[str, StacksUpdate], describe: Callable[[StacksUpdate], Iterator[Step]]
+) -> Iterator[Step]:
     for name, cluster in new.fleet.clusters.items():
         yield from (line.about([name], f"{cluster.name}: {line}") for line in describe(updates[name]))
 
 
-def _without_stacks(old: FleetPlan, new: FleetPlan, built: Built) -> Iterator[Line]:
+def _without_stacks(old: FleetPlan, new: FleetPlan, built: Built) -> Iterator[Step]:
     """Name the Docker stacks of clusters that keep none. Their resource goes, so it notes no plan."""
     for name, cluster in new.fleet.clusters.items():
         stored = built.stacks.get(name, ())
@@ -90,13 +90,13 @@ def _without_stacks(old: FleetPlan, new: FleetPlan, built: Built) -> Iterator[Li
             what = "stacks {} are removed with their" if len(gone) > 1 else "stack {} is removed with its"
             shown = what.format(names_in_short(gone))
             removed = [Action(Verb.REMOVE_SERVICE, name, f"{stack}_*") for stack in gone]
-            line = Line(f"{cluster.name}: {shown} services; the hosts keep the volumes", removed)
+            line = Step(f"{cluster.name}: {shown} services; the hosts keep the volumes", removed)
             # An update that did not finish may have deployed or removed the others.
             certain = old.stacks.get(name, {}).keys() & (gone if built.stored is None else stored)
             yield line.doubting([one for one, stack in zip(removed, gone, strict=True) if stack not in certain])
 
 
-def _taken_back(old: FleetPlan, new: FleetPlan, updates: Mapping[str, StacksUpdate]) -> Iterator[Line]:
+def _taken_back(old: FleetPlan, new: FleetPlan, updates: Mapping[str, StacksUpdate]) -> Iterator[Step]:
     """Name the Docker stacks that a failed update may have added, and that the settings no longer have.
 
     `StacksUpdate.repetitions` describes those whose release is known to have begun.
@@ -106,4 +106,4 @@ def _taken_back(old: FleetPlan, new: FleetPlan, updates: Mapping[str, StacksUpda
         unrecorded = set(tried).difference(update.last, update.now, update.unfinished)
         for stack in sorted(unrecorded) if update.now else ():
             removed = Action(Verb.REMOVE_SERVICE, name, f"{stack}_*")
-            yield Line(f"{cluster.name}: stack {stack} of the unfinished last update is removed", may=[removed])
+            yield Step(f"{cluster.name}: stack {stack} of the unfinished last update is removed", may=[removed])

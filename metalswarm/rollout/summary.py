@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
-from metalswarm.actions import Line, Verb, on_hosts
+from metalswarm.actions import Step, Verb, on_hosts
 from metalswarm.cluster.eviction import describe_fencing, newly_fenced
 from metalswarm.cluster.fleet_plan import FleetPlan, dissolved, is_dropped, last_resource
 from metalswarm.cluster.preview import names_in_short, sentence, summarise
@@ -69,7 +69,7 @@ def summarise_fleet(
     volumes: Mapping[str, Known] | None = None,
     built: Built | None = None,
     claimed: Mapping[str, str] | None = None,
-) -> tuple[Line, ...]:
+) -> tuple[Step, ...]:
     """Describe an update in the order of its risks.
 
     :param changes: of all resources of hosts, as the engine has found them.
@@ -113,12 +113,12 @@ class _Summary:
         ]
         self._named: set[str] = set()
 
-    def lines(self) -> Iterator[Line]:
+    def lines(self) -> Iterator[Step]:
         # An unfinished update may have done these already.
         doubted = {action for line in self._repairs for action in line.may}
         return (line.doubting(doubted) for line in self._lines())
 
-    def _lines(self) -> Iterator[Line]:
+    def _lines(self) -> Iterator[Step]:
         erased = erased_hosts(self._new, self._changes, self._installed, self._leaving.erased)
         new_systems = {host for hosts in erased for host in hosts}
         yield from self._disks(erased)
@@ -147,29 +147,29 @@ class _Summary:
             yield from feature.describe_services(self._old, self._new, self._stacks)
         yield from self._boot_services()
         yield from self._rest()
-        yield from map(Line, describe_kept_systems(self._old, self._new, self._changes, self._installed))
+        yield from map(Step, describe_kept_systems(self._old, self._new, self._changes, self._installed))
 
-    def _disks(self, erased: Erased) -> Iterator[Line]:
+    def _disks(self, erased: Erased) -> Iterator[Step]:
         killed = {one.host for one in self._built.killed if one.kind == "BootDevice"} | self._leaving.begun
         for line in describe_disks(self._new, erased, self._changes, self._installed, killed, self._claimed):
             self._name(action.subject for action in line.may)
             yield line
 
-    def _deleted_clusters(self) -> Iterator[Line]:
+    def _deleted_clusters(self) -> Iterator[Step]:
         for cluster in dissolved(self._old, self._new):
             yield describe_deleted_cluster(cluster.id, cluster.name, self._name(cluster.hosts))
             if known := self._contents.get(cluster.id):
-                yield Line(known)
+                yield Step(known)
 
-    def _fencing(self) -> Iterator[Line]:
+    def _fencing(self) -> Iterator[Step]:
         self._name(host.name for fence in Fence for host in newly_fenced(self._old, self._new, fence))
         yield from describe_fencing(self._old, self._new)
 
-    def _boot_services(self) -> Iterator[Line]:
+    def _boot_services(self) -> Iterator[Step]:
         was, will = ({f"{boot.place} ({boot.interface})": None for boot in of.boot} for of in (self._old, self._new))
-        yield from (Line(f"the boot service is removed from {place}") for place in was if place not in will)
+        yield from (Step(f"the boot service is removed from {place}") for place in was if place not in will)
 
-    def _volumes(self, erased: Collection[str]) -> Iterator[Line]:
+    def _volumes(self, erased: Collection[str]) -> Iterator[Step]:
         repaired = self._repaired_by(Verb.DRAIN)
         # A node that is replaced leaves its swarm first, also if its disks stay.
         gone = self._hosts_with("SwarmNode", Operation.REPLACE).union(erased)
@@ -206,7 +206,7 @@ class _Summary:
         unedited = {host for host in changing if self._old.hosts.get(host) == self._new.hosts.get(host)}
         return unedited | self._built.outdated_nodes(self._old) | self._repaired_by(Verb.LEAVE)
 
-    def _members(self, name: str) -> tuple[Line, ...]:
+    def _members(self, name: str) -> tuple[Step, ...]:
         """Compare with the resources that exist, not with what the last update intended."""
         reinstalled = {change.host for change in self._changes if change.disks is DiskLoss.REINSTALL}
         unfinished = self._hosts_with("SwarmNode", Operation.CREATE)
@@ -242,49 +242,49 @@ class _Summary:
             found[host] = replace(before.get(host) or after[host], **roles)
         return found
 
-    def _ingress(self) -> Iterator[Line]:
+    def _ingress(self) -> Iterator[Step]:
         for name, cluster in self._new.clusters.items():
             if name in self._old.clusters and self._old.clusters[name].swarm.mtu != cluster.swarm.mtu:
                 mtu = f"MTU {cluster.swarm.mtu}" if cluster.swarm.mtu else "the default MTU"
-                yield Line(
+                yield Step(
                     f"{cluster.name}: the ingress network is created again with {mtu}; "
                     "this is refused while a service publishes a port through it"
                 )
 
-    def _rejoins(self) -> Iterator[Line]:
+    def _rejoins(self) -> Iterator[Step]:
         """Name the members that follow a voter whose data is abandoned (`override: [last]`)."""
         if hosts := self._name(change.host for change in self._changes if "rejoin" in change.keys):
             text = f"{sentence(hosts, 'may leave and join again')}, if the only manager or Consul server is reinstalled"
-            yield Line(text, may=on_hosts(hosts, Verb.LEAVE, Verb.JOIN, Verb.DRAIN, Verb.RESTART_CONSUL))
+            yield Step(text, may=on_hosts(hosts, Verb.LEAVE, Verb.JOIN, Verb.DRAIN, Verb.RESTART_CONSUL))
 
-    def _leavers(self) -> Iterator[Line]:
+    def _leavers(self) -> Iterator[Step]:
         gone = self._gone()
         self._name(gone.difference(self._leaving.erased))
         return describe_leavers(self._leaving, gone)
 
-    def _restarts(self) -> Iterator[Line]:
+    def _restarts(self) -> Iterator[Step]:
         restarts = plan_restarts(self._new, self._changes, self._drains)
         self._name(host for restart in restarts for host in restart.hosts)
         return describe_restarts(self._new, restarts)
 
-    def _guarded_replicas(self) -> Iterator[Line]:
+    def _guarded_replicas(self) -> Iterator[Step]:
         """Name the minimums of the clusters in which a replica may stop with its host."""
         changed = self._hosts_with("SwarmNode", Operation.UPDATE, Operation.REPLACE) | self._repaired_by(Verb.DRAIN)
         for name, cluster in self._new.clusters.items():
             members = {*self._old.clusters[name].hosts} if name in self._old.clusters else set()
             if members & {*self._drained, *changed, *self._reinstalled} or members - {*cluster.hosts}:
-                yield from (Line(f"{cluster.name}: {line}") for line in self._stacks[name].guarded_hosts())
+                yield from (Step(f"{cluster.name}: {line}") for line in self._stacks[name].guarded_hosts())
 
-    def _power(self) -> Iterator[Line]:
+    def _power(self) -> Iterator[Step]:
         certain = {change.host: change.power for change in self._changes if change.power}
         unknown = {change.host: change.first_power for change in self._changes if change.first_power}
         for state, verb in (("off", Verb.POWER_OFF), ("on", Verb.POWER_ON)):
             if hosts := self._name(host for host, wanted in certain.items() if wanted == state):
-                yield Line(sentence(hosts, f"is switched {state}"), on_hosts(hosts, verb))
+                yield Step(sentence(hosts, f"is switched {state}"), on_hosts(hosts, verb))
             if hosts := sorted(host for host, wanted in unknown.items() if wanted == state and host not in certain):
-                yield Line(sentence(hosts, f"may be switched {state}"), may=on_hosts(hosts, verb))
+                yield Step(sentence(hosts, f"may be switched {state}"), may=on_hosts(hosts, verb))
 
-    def _unreachable_leavers(self) -> Iterator[Line]:
+    def _unreachable_leavers(self) -> Iterator[Step]:
         off = {*self._leaving.switched_off, *self._leaving.erased, *self._leaving.untouched, *self._reinstalled}
         off |= {change.host for change in self._changes if change.power == "off"}
         return describe_fenced(
@@ -297,7 +297,7 @@ class _Summary:
         has_bmc = facts is not None and facts.bmc is not None  # fencing uses the present inventory
         return bool(was.cluster and has_bmc and (will is None or (will.cluster != was.cluster and not will.hold)))
 
-    def _removed(self) -> Iterator[Line]:
+    def _removed(self) -> Iterator[Step]:
         """Name the software that ends on hosts that stay."""
         both = [
             (name, last_resource(self._old, self._old.hosts[name]), last_resource(self._new, host))
@@ -313,9 +313,9 @@ class _Summary:
         again = (change.host for change in self._changes if change.disks is DiskLoss.REINSTALL)
         yield from describe_stopped_engines(managed, {*self._leaving.erased, *again})
         if hosts := self._name(name for name, was, will in both if (was, will) == _WITH_ENGINE[-2:][::-1]):
-            yield Line(f"{names_in_short(hosts)}: the container manager is removed")
+            yield Step(f"{names_in_short(hosts)}: the container manager is removed")
 
-    def _taken_engines(self) -> Iterator[Line]:
+    def _taken_engines(self) -> Iterator[Step]:
         """Name the hosts that get an engine. One may run containers already, and gets new certificates."""
         made = self._hosts_with("DockerEngine", Operation.CREATE, Operation.REPLACE)
         made -= {*self._reinstalled, *(change.host for change in self._changes if change.power)}
@@ -326,38 +326,38 @@ class _Summary:
         for hosts, what in ((managed - had, "is installed, or restarts"), (managed & had, "restarts,")):
             if hosts:
                 text = f"{names_in_short(sorted(hosts))}: Docker Engine {what} if it runs already"
-                yield Line(text, may=on_hosts(sorted(hosts), Verb.STOP_ENGINE, Verb.RESTART_ENGINE))
+                yield Step(text, may=on_hosts(sorted(hosts), Verb.STOP_ENGINE, Verb.RESTART_ENGINE))
 
-    def _first_engines(self, new_systems: set[str]) -> Iterator[Line]:
+    def _first_engines(self, new_systems: set[str]) -> Iterator[Step]:
         """Name the hosts that get their first engine together with a new system."""
         had = {name for name, spec in self._old.hosts.items() if spec.purpose.has_docker}
         wanted = (self._new.hosts[name] for name in sorted((new_systems & self._new.hosts.keys()) - had))
         if hosts := [spec.name for spec in wanted if spec.purpose.has_docker and spec.engine is not EngineRule.KEEP]:
-            yield Line(f"{names_in_short(hosts)}: Docker Engine is installed")
+            yield Step(f"{names_in_short(hosts)}: Docker Engine is installed")
 
-    def _rest(self) -> Iterator[Line]:
+    def _rest(self) -> Iterator[Step]:
         new = self._name(name for name in self._new.hosts if name not in self._old.hosts and name not in self._named)
         if new:
-            yield Line(sentence(new, "is added to this stack"))
+            yield Step(sentence(new, "is added to this stack"))
         again = self._name(
             change.host
             for change in self._changes
             if not change.hook and change.host not in self._named and change.operation is not Operation.UPDATE
         )
         if again:
-            yield Line(sentence(again, "continues where the last update stopped"))
+            yield Step(sentence(again, "continues where the last update stopped"))
         yield from self._settings()
         for keys, hosts in self._updates(but=again).items():
             changed = ", ".join(_EFFECTS.get(key, key) for key in keys)
-            yield Line(f"{sentence(self._name(hosts), 'is updated in place')} ({changed})")
+            yield Step(f"{sentence(self._name(hosts), 'is updated in place')} ({changed})")
         yield from self._hooks()
         repaired = {action.subject for line in self._repairs for action in line.may}
         untouched = len(self._new.hosts.keys() - self._named - repaired)
         if self._named and untouched:
-            yield Line(f"{untouched} other {'host is' if untouched == 1 else 'hosts are'} not touched")
+            yield Step(f"{untouched} other {'host is' if untouched == 1 else 'hosts are'} not touched")
 
-    def _settings(self) -> Iterator[Line]:
-        found: dict[Line, list[str]] = {}
+    def _settings(self) -> Iterator[Step]:
+        found: dict[Step, list[str]] = {}
         for change in self._changes:
             # When a host's chain is replaced, the engine also asks about the resources that it will only delete.
             if (host := self._new.hosts.get(change.host)) and is_dropped(self._new, host, change.resource):
@@ -383,7 +383,7 @@ class _Summary:
                 found.setdefault(tuple(sorted(keys)), []).append(host)
         return found
 
-    def _hooks(self) -> Iterator[Line]:
+    def _hooks(self) -> Iterator[Step]:
         """Name the commands of hooks and where they run. Those that drain a host are named already."""
         commands = hook_commands(self._old, self._new, self._changes, self._built, self._drains)
         for command, hosts in sorted(commands.items()):
@@ -422,19 +422,19 @@ def _says(was: Member | None, will: Member | None) -> bool:
     return replace(was, address="", rack="") != replace(will, address="", rack="")
 
 
-def describe_adaptations(fleet: Fleet, changes: Collection[Change]) -> Iterator[Line]:
+def describe_adaptations(fleet: Fleet, changes: Collection[Change]) -> Iterator[Step]:
     managed = {
         name for name, host in fleet.hosts.items() if host.purpose.has_docker and host.engine is not EngineRule.KEEP
     }
     changes = [change for change in changes if change.host in managed]
     if hosts := sorted(change.host for change in changes if _may_mount_images(fleet, change)):
-        yield Line(
+        yield Step(
             f"{names_in_short(hosts)}: if Docker's data has its own disk, a directory on it may be mounted "
             f"at {CONTAINERD_ROOT} for images"
         )
     if hosts := sorted(change.host for change in changes if _may_set_booleans(fleet, change)):
         booleans = " and ".join(PROXY_BOOLEANS)
-        yield Line(f"{names_in_short(hosts)}: if SELinux is enabled, its booleans {booleans} are switched on")
+        yield Step(f"{names_in_short(hosts)}: if SELinux is enabled, its booleans {booleans} are switched on")
 
 
 def _may_mount_images(fleet: Fleet, change: Change) -> bool:

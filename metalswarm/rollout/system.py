@@ -16,7 +16,7 @@ from metalswarm.docker.api import EngineSilent
 from metalswarm.docker.engine import ensure_engine
 from metalswarm.docker.spec import RECONFIGURED, UNIT, EngineSpec
 from metalswarm.errors import ClusterError, HostError, MetalError, PlanRefused
-from metalswarm.features.contract import OnHost, Step
+from metalswarm.features.contract import HostStep, OnHost
 from metalswarm.features.host import change_features
 from metalswarm.features.plan import Changes
 from metalswarm.host.service import observe_unit
@@ -69,7 +69,7 @@ class _SharedDrain:
 
     def __init__(self, ctx: Context, access: Access, features: Sequence[OnHost[Any, Any]]) -> None:
         self._ctx, self._access, self._features = ctx, access, features
-        self._steps: dict[str, Step] = {step.why: step for step in features}
+        self._steps: dict[str, HostStep] = {step.why: step for step in features}
         self._edits = [Edit(Layer.SYSTEM, repr([(step.why, step.change.feature.edit(step.spec)) for step in features]))]
         self._hooks: Sequence[str] = []
 
@@ -98,7 +98,7 @@ class _SharedDrain:
                 warn(f"{self._access.host}: {line}")
 
 
-class _Hooks(Step):
+class _Hooks(HostStep):
     def __init__(self, ctx: Context, access: Access, names: Sequence[str], reboot: str) -> None:
         super().__init__(ctx, access)
         self._names, self._reboot = names, reboot
@@ -108,7 +108,7 @@ class _Hooks(Step):
         return self._reboot
 
 
-class _Engine(Step):
+class _Engine(HostStep):
     def __init__(self, ctx: Context, access: Access) -> None:
         super().__init__(ctx, access)
         self._spec = replace(EngineSpec.of(ctx.fleet, self.host), access=access, known=True, ahead=True)

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from metalswarm.actions import Action, Line, Verb, on_hosts
+from metalswarm.actions import Action, Step, Verb, on_hosts
 from metalswarm.cluster.diff import BEGUN
 from metalswarm.cluster.preview import leaving, names_in_short, sentence
 from metalswarm.compose.previews.changes import StacksUpdate
@@ -88,7 +88,7 @@ class Built:
         return outdated
 
 
-def describe_due(last: Fleet, now: Fleet, built: Built, switched_off: Collection[str]) -> Iterator[Line]:
+def describe_due(last: Fleet, now: Fleet, built: Built, switched_off: Collection[str]) -> Iterator[Step]:
     """Describe the removals that the settings of the last update asked for already.
 
     :param switched_off: the hosts that leave the stack and are switched off.
@@ -99,16 +99,16 @@ def describe_due(last: Fleet, now: Fleet, built: Built, switched_off: Collection
         name = now.clusters[cluster].name if cluster in now.clusters else cluster
         if cluster not in {*last.clusters, *now.clusters}:
             ends = [Action(verb, cluster, "*") for verb in (Verb.REMOVE_SERVICE, Verb.OUTAGE)]
-            yield Line(f"{name}: WILL BE DELETED with its services, secrets and configs, {why}", may=ends)
+            yield Step(f"{name}: WILL BE DELETED with its services, secrets and configs, {why}", may=ends)
         line = leaving(hosts, f"{name}: {sentence(sorted(hosts), 'may still have to leave')}, {why}")
         yield line.doubting(line.will)
     if hosts := sorted({*switched_off} - last.hosts.keys()):
-        yield Line(f"{sentence(hosts, 'is switched off')}, {why}", on_hosts(hosts, Verb.POWER_OFF))
+        yield Step(f"{sentence(hosts, 'is switched off')}, {why}", on_hosts(hosts, Verb.POWER_OFF))
     wanted = {name for fleet in (last, now) for name, spec in fleet.hosts.items() if spec.purpose.has_docker}
     wanted |= untouched_leavers(now)
     engines = {one.host for one in built.of("DockerEngine") if not one.props.get("keep")}
     if hosts := sorted(engines - wanted - {host for each in leavers.values() for host in each}):
-        yield Line(f"{names_in_short(hosts)}: Docker Engine is stopped, {why}", may=on_hosts(hosts, Verb.STOP_ENGINE))
+        yield Step(f"{names_in_short(hosts)}: Docker Engine is stopped, {why}", may=on_hosts(hosts, Verb.STOP_ENGINE))
 
 
 # What an operation on a resource may do if the host is not as the state says.
@@ -121,7 +121,7 @@ _REPAIRS: Mapping[str, tuple[str, tuple[Verb, ...]]] = {
 }
 
 
-def describe_repairs(last: Fleet, now: Fleet, changes: Collection[Change], built: Built) -> Iterator[Line]:
+def describe_repairs(last: Fleet, now: Fleet, changes: Collection[Change], built: Built) -> Iterator[Step]:
     """Describe the repair of hosts whose last operation did not finish or was put off, or that have drifted."""
     unfinished = _unfinished_parts(last, now, changes, built)
     resumed = {part for part in unfinished if part.host in last.hosts and last.hosts[part.host].hold}
@@ -156,7 +156,7 @@ def _unfinished_parts(last: Fleet, now: Fleet, changes: Collection[Change], buil
     return parts
 
 
-def _repair_lines(why: str, parts: Collection[_Part]) -> Iterator[Line]:
+def _repair_lines(why: str, parts: Collection[_Part]) -> Iterator[Step]:
     """Yield a line for each group of hosts that need the same repairs."""
     groups: dict[tuple[str, ...], list[str]] = {}
     for host in sorted({part.host for part in parts}):
@@ -165,7 +165,7 @@ def _repair_lines(why: str, parts: Collection[_Part]) -> Iterator[Line]:
     for kinds, hosts in groups.items():
         may = [Action(verb, host, "*") for host in hosts for kind in kinds for verb in _REPAIRS[kind][1]]
         what = "; ".join(_REPAIRS[kind][0] for kind in kinds)
-        yield Line(f"{names_in_short(hosts)}: {why}, so {what}", may=may)
+        yield Step(f"{names_in_short(hosts)}: {why}, so {what}", may=may)
 
 
 def _new_daemon(last: Fleet, now: Fleet, host: str) -> bool:
@@ -183,7 +183,7 @@ def _may_act(kind: str, host: str, last: Fleet, now: Fleet, built: Built) -> boo
     return True
 
 
-def describe_redeployments(now: Fleet, updates: Mapping[str, StacksUpdate]) -> Iterator[Line]:
+def describe_redeployments(now: Fleet, updates: Mapping[str, StacksUpdate]) -> Iterator[Step]:
     """Describe the repetition of deployments that did not finish. Their services may be in any state between."""
     for name, cluster in now.clusters.items():
         yield from (line.about([name], f"{cluster.name}: {line}") for line in updates[name].repetitions())

@@ -25,7 +25,7 @@ class Report:
     :ivar drifted: outputs of each host that have drifted; `begun` after an interrupted update.
     :ivar edited: the settings or Compose files differ from those of the last update.
     :ivar settings: old and new value of each changed setting, by host.
-    :ivar will, may: actions of all lines, as in :class:`metalswarm.actions.Line`.
+    :ivar will, may: actions of all lines, as in :class:`metalswarm.actions.Step`.
     """
 
     lines: tuple[str, ...] = ()

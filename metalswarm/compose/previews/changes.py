@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
 
-from metalswarm.actions import Action, Line, Verb, named
+from metalswarm.actions import Action, Step, Verb, named
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.previews.recorded import recorded_service, recorded_services
 from metalswarm.compose.previews.sites import Site, describe_outage, describe_removal, sites_in
@@ -60,41 +60,41 @@ class StacksUpdate:
     unfinished: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     unreleased: frozenset[str] = frozenset()
 
-    def losses(self) -> Iterator[Line]:
+    def losses(self) -> Iterator[Step]:
         """Describe what is removed or interrupted."""
         yield from self._upgrade()
         old, new = self._old, self._new
         for stack in sorted(self.last.keys() - self.now.keys()):
             if not self._is_known(stack):
-                yield Line(f"stack {stack} is removed with its services", named([f"{stack}_*"], Verb.REMOVE_SERVICE))
+                yield Step(f"stack {stack} is removed with its services", named([f"{stack}_*"], Verb.REMOVE_SERVICE))
         if extra := sorted({*(self.tried or ())} - {*old["services"], *new["services"]}):
             text = f"{_several('service', extra)} may be left from the last update, and will then be removed"
-            yield Line(text, may=named(extra, Verb.REMOVE_SERVICE))
+            yield Step(text, may=named(extra, Verb.REMOVE_SERVICE))
         yield from self._removals()
         for network in self._replaced:
             keys = _changed(old["networks"][network], new["networks"][network])
-            yield Line(f"network {network} is replaced ({', '.join(keys)})")
+            yield Step(f"network {network} is replaced ({', '.join(keys)})")
         yield from self._outages()
         yield from self._guarded_releases()
         for volume, options in old["volumes"].items():
             if options != new["volumes"].get(volume, options):
-                yield Line(f"volume {volume} keeps its old options on hosts that have it, until you remove it there")
+                yield Step(f"volume {volume} keeps its old options on hosts that have it, until you remove it there")
 
-    def _guarded_releases(self) -> Iterator[Line]:
+    def _guarded_releases(self) -> Iterator[Step]:
         replaced = {*self.restarted, *self._unsettled}
         thinned = {service.name for service in self._kept_services if service.may_lose_tasks}
         for name, minimum in _minimums(self.now).items():
             if name in self.recreated:
-                yield Line(describe_recreation(name))
+                yield Step(describe_recreation(name))
             elif step := plan_guard(name, minimum, replaces=name in replaced, removes=name in thinned):
                 yield step
 
-    def guarded_hosts(self) -> Iterator[Line]:
+    def guarded_hosts(self) -> Iterator[Step]:
         """Describe what the hosts of services with a minimum wait for. A host may change before the deployment."""
         for service, minimum in sorted({**_minimums(self.last), **_minimums(self.now)}.items()):
-            yield Line(describe_hosts(service, minimum))
+            yield Step(describe_hosts(service, minimum))
 
-    def _removals(self) -> Iterator[Line]:
+    def _removals(self) -> Iterator[Step]:
         old, new = self._old, self._new
         joined = {network for service in new["services"].values() for network in service["networks"]}
         for kind in ("service", "network", "secret", "config", "volume"):
@@ -104,18 +104,18 @@ class StacksUpdate:
                 after = f"no longer used; the hosts keep {its} data" if kind == "volume" else "removed"
                 removed = named(gone, Verb.REMOVE_SERVICE) if kind == "service" else ()
                 domains = describe_removal(gone, sites_in(self.last), self._sites) if kind == "service" else ""
-                yield Line(f"{_several(kind, gone)} {is_} {after}{domains}", removed)
+                yield Step(f"{_several(kind, gone)} {is_} {after}{domains}", removed)
 
-    def _outages(self) -> Iterator[Line]:
+    def _outages(self) -> Iterator[Step]:
         for service in self._kept_services:
             stops = named([service.name], Verb.UPDATE_SERVICE, Verb.OUTAGE)
             again = named([service.name] if service.is_recreated else [], Verb.REMOVE_SERVICE)
             if (schedule := service.will.get(SCHEDULE_LABEL)) and (service.ends or service.interrupted):
                 text = f"service {service.name} stops, and {describe_schedule(service.name, schedule)}"
-                yield Line(text, [*stops, *again])
+                yield Step(text, [*stops, *again])
             elif service.ends:
                 domains = describe_outage(service.name, self._sites)
-                yield Line(f"service {service.name} stops: scaled to 0 replicas{domains}", [*stops, *again])
+                yield Step(f"service {service.name} stops: scaled to 0 replicas{domains}", [*stops, *again])
             elif service.interrupted:
                 yield service.line(service.describe_interruption(self._sites), [*stops, *again])
             elif service.changes_ingress:
@@ -123,9 +123,9 @@ class StacksUpdate:
                     f"the published ports of service {service.name} close briefly, because they change; its tasks "
                     "are replaced again to open them"
                 )
-                yield Line(text, may=named([service.name], Verb.OUTAGE))
+                yield Step(text, may=named([service.name], Verb.OUTAGE))
 
-    def additions(self) -> Iterator[Line]:
+    def additions(self) -> Iterator[Step]:
         """Describe rolling updates, new services, and stacks of which only the files are known."""
         stacks = [name for name in self.now if self.logins or name in self.changed or name in self.unfinished]
         deployed = {name for stack in stacks for name in self.now[stack].get("services", ())}
@@ -142,20 +142,20 @@ class StacksUpdate:
         for name in self.changed:
             hint = "" if "services" in self.now[name] else "; install the docker command here to see the changes"
             if name not in self.last and hint:
-                yield Line(f"stack {name} is new{hint}", named([f"{name}_*"], Verb.CREATE_SERVICE))
+                yield Step(f"stack {name} is new{hint}", named([f"{name}_*"], Verb.CREATE_SERVICE))
             elif not self._is_known(name):
-                yield Line(f"the files of stack {name} have changed{hint}", may=named([f"{name}_*"], *_SERVICE_VERBS))
+                yield Step(f"the files of stack {name} have changed{hint}", may=named([f"{name}_*"], *_SERVICE_VERBS))
             elif self._keeps_services(name):
                 text = f"stack {name} is deployed again, which undoes changes by hand, because its files have changed"
-                yield Line(text, may=named([f"{name}_*"], Verb.CREATE_SERVICE, Verb.UPDATE_SERVICE))
-        yield from (Line(finding.text) for finding in self.findings if self._shows(finding))
+                yield Step(text, may=named([f"{name}_*"], Verb.CREATE_SERVICE, Verb.UPDATE_SERVICE))
+        yield from (Step(finding.text) for finding in self.findings if self._shows(finding))
 
-    def _builds(self) -> Iterator[Line]:
+    def _builds(self) -> Iterator[Step]:
         for stack in self.changed:
             earlier = self.last.get(stack, {}).get("built", ())
-            yield from (Line(text) for text in self.now[stack].get("built", ()) if text not in earlier)
+            yield from (Step(text) for text in self.now[stack].get("built", ()) if text not in earlier)
 
-    def _trials(self) -> Iterator[Line]:
+    def _trials(self) -> Iterator[Step]:
         kept = {service.name: service for service in self._kept_services}
         for name, settings in sorted(self._new["services"].items()):
             service, step = kept.get(name), None
@@ -177,7 +177,7 @@ class StacksUpdate:
     def _services_of(self, stack: str) -> Collection[str]:
         return self.now.get(stack, {}).get("services") or ()
 
-    def _new_services(self) -> Iterator[Line]:
+    def _new_services(self) -> Iterator[Step]:
         services = self._new["services"]
         added = services.keys() - {*self._old["services"], *self._recreated.values()}
         jobs = {name for name in added if recorded_service(name, services[name]).is_job}
@@ -185,37 +185,37 @@ class StacksUpdate:
         for kind, verb, names in (("service", "start", added - jobs - scheduled), ("job", "run", jobs)):
             if names:
                 text = f"{_several(kind, sorted(names))} {verb}{'' if len(names) > 1 else 's'}"
-                yield Line(text, named(names, Verb.CREATE_SERVICE))
+                yield Step(text, named(names, Verb.CREATE_SERVICE))
         for name in sorted(scheduled):
-            yield Line(describe_schedule(name, services[name][SCHEDULE_LABEL]), named([name], Verb.CREATE_SERVICE))
+            yield Step(describe_schedule(name, services[name][SCHEDULE_LABEL]), named([name], Verb.CREATE_SERVICE))
 
-    def _jobs(self, released: Collection[str]) -> Iterator[Line]:
+    def _jobs(self, released: Collection[str]) -> Iterator[Step]:
         """Describe the jobs that a release waits for, and those that a repair runs."""
         for stack, plan in self.now.items():
             if stack not in released:
                 for service in recorded_services({stack: plan}):
                     if service.name in self.drifted and service.is_job:
-                        yield Line(f"job {service.name} runs again when it is restored")
+                        yield Step(f"job {service.name} runs again when it is restored")
             elif jobs := plan.get("awaited"):
-                yield Line(f"the release of stack {stack} waits for {_several('job', jobs)}, and stops at a failure")
+                yield Step(f"the release of stack {stack} waits for {_several('job', jobs)}, and stops at a failure")
             elif stack in self.last and not self._is_known(stack):
-                yield Line(f"if stack {stack} has jobs, they run again")
+                yield Step(f"if stack {stack} has jobs, they run again")
 
-    def repetitions(self) -> Iterator[Line]:
+    def repetitions(self) -> Iterator[Step]:
         """Describe the releases that did not finish. Their services may be in any state between two versions."""
         if self.tried is not None and not self.unfinished:
-            yield Line("the services are checked again, because the last deployment did not finish")
+            yield Step("the services are checked again, because the last deployment did not finish")
         for stack, tried in sorted(self.unfinished.items()):
             may = named([f"{stack}_*"], *_SERVICE_VERBS)
             if stack not in self.now:
-                yield Line(f"services that are left of stack {stack} are removed", may=may)
+                yield Step(f"services that are left of stack {stack} are removed", may=may)
                 continue
             wanted = {name: service.get("image") for name, service in self.now[stack].get("services", {}).items()}
             changes = {
                 f"image {image} to {wanted[name]}" for name, image in tried.items() if wanted.get(name, image) != image
             }
             images = f" ({', '.join(sorted(changes))})" if changes else ""
-            yield Line(
+            yield Step(
                 f"services of stack {stack} may restart{images}, because its last release did not finish", may=may
             )
 
@@ -226,14 +226,14 @@ class StacksUpdate:
     def _shows(self, finding: Finding) -> bool:
         return finding.severity > Severity.NOTE or finding.subject in map(subject_of, self.changed)
 
-    def _upgrade(self) -> Iterator[Line]:
+    def _upgrade(self) -> Iterator[Step]:
         """Describe what happens to the services of release 4067d1b."""
         if gone := [name for name in self.registered if name not in self._recreated]:
             text = f"{_several('service', gone)} {'are' if len(gone) > 1 else 'is'} removed"
-            yield Line(text, named(gone, Verb.REMOVE_SERVICE))
+            yield Step(text, named(gone, Verb.REMOVE_SERVICE))
         if again := list(self._recreated):
             begin = "stop, then start" if len(again) > 1 else "stops, then starts"
-            yield Line(
+            yield Step(
                 f"{_several('service', again)} {begin} again as part of stack {WORKLOADS}, once",
                 [
                     *named(again, Verb.REMOVE_SERVICE, Verb.OUTAGE),
@@ -241,7 +241,7 @@ class StacksUpdate:
                 ],
             )
         if self.registered:
-            yield Line("volumes, networks, secrets and configs in use stay; Pulumi deletes only its records of them")
+            yield Step("volumes, networks, secrets and configs in use stay; Pulumi deletes only its records of them")
 
     @cached_property
     def _recreated(self) -> dict[str, str]:
@@ -394,7 +394,7 @@ class _Service:
         return None if "deploy.labels" in self.keys else False
 
     @property
-    def trial(self) -> Line | None:
+    def trial(self) -> Step | None:
         is_reached = NETWORK in self.was["networks"] and not self._idle
         return plan_trial(
             self._next,
@@ -410,10 +410,10 @@ class _Service:
         differs = not _UNRECORDED.isdisjoint(self.keys)
         return self.lacks_defaults and differs and not (any(others) or self.networks or self._next.is_job)
 
-    def line(self, text: str, actions: Collection[Action]) -> Line:
+    def line(self, text: str, actions: Collection[Action]) -> Step:
         if not self.may_be_current:
-            return Line(text, actions)
-        return Line(
+            return Step(text, actions)
+        return Step(
             text + ("; its tasks stay if they already have these defaults" if self._restarts else ""), may=actions
         )
 

@@ -3,18 +3,18 @@
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from metalswarm.actions import Line, Verb, named
+from metalswarm.actions import Step, Verb, named
 
 _Plans = Mapping[str, Mapping[str, Any]]
 
 
-def describe_handovers(last: _Plans, now: _Plans) -> Iterator[Line]:
+def describe_handovers(last: _Plans, now: _Plans) -> Iterator[Step]:
     before, after = _publishers(last), _publishers(now)
     for port in sorted(before.keys() & after.keys()):
         givers, heirs = sorted(before[port] - after[port]), sorted(after[port] - before[port])
         if givers and heirs:
             text = f"port {port} is closed while it passes from service {', '.join(givers)} to {', '.join(heirs)}"
-            yield Line(text, may=named(givers, Verb.UPDATE_SERVICE, Verb.OUTAGE))
+            yield Step(text, may=named(givers, Verb.UPDATE_SERVICE, Verb.OUTAGE))
 
 
 def _publishers(plans: _Plans) -> dict[str, set[str]]:

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
-from metalswarm.actions import Line
+from metalswarm.actions import Step
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.previews.changes import Plans
 from metalswarm.compose.previews.recorded import recorded_service
@@ -39,7 +39,7 @@ def _without_data(name: str, settings: Mapping[str, Any]) -> Consumer:
     return Consumer(name, obstacle_of(service), constraints=service.constraints)
 
 
-def describe_unasked_images(last: Plans, now: Plans) -> Iterator[Line]:
+def describe_unasked_images(last: Plans, now: Plans) -> Iterator[Step]:
     """Name the services whose next image may declare a volume that the last update has not seen."""
     before = {name: one.get("image") for plan in last.values() for name, one in plan.get("services", {}).items()}
     services = sorted(
@@ -49,6 +49,6 @@ def describe_unasked_images(last: Plans, now: Plans) -> Iterator[Line]:
         if before.get(name) != settings.get("image") and settings.get(DISPOSABLE) != "true"
     )
     if services:
-        yield Line(
+        yield Step(
             f"if an image declares a volume, its service gets a bound one and stops first ({names_in_short(services)})"
         )

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
-from metalswarm.actions import Line
+from metalswarm.actions import Step
 from metalswarm.compose.remarks import stack_warning
 from metalswarm.compose.services.volumes import UPDATE_KEYS, exclusive_mounts, mounts_in
 from metalswarm.compose.syntax.service import declared_services
@@ -101,7 +101,7 @@ def describe_recreation(service: str) -> str:
     )
 
 
-def plan_guard(service: str, minimum: int, *, replaces: bool, removes: bool, kept: int | None = None) -> Line | None:
+def plan_guard(service: str, minimum: int, *, replaces: bool, removes: bool, kept: int | None = None) -> Step | None:
     """Return the wait before a release that may leave too few healthy replicas, or None.
 
     :param replaces: the release may stop replicas one at a time, for new tasks.
@@ -110,7 +110,7 @@ def plan_guard(service: str, minimum: int, *, replaces: bool, removes: bool, kep
     """
     if not (replaces or removes) or (kept is not None and kept - int(replaces) >= minimum):
         return None
-    return Line(
+    return Step(
         f"the release of service {service} must leave {healthy_replicas(minimum)} at every moment; it waits for "
         "that, or fails before it stops one"
     )

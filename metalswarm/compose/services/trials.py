@@ -1,6 +1,6 @@
 """Trial task of a routed service. A preview decides it with recorded facts, and an update with live ones."""
 
-from metalswarm.actions import Line
+from metalswarm.actions import Step
 from metalswarm.model.service import Service
 
 
@@ -10,7 +10,7 @@ def plan_trial(
     is_reached: bool | None = None,
     has_new_container: bool | None = None,
     has_new_ports: bool | None = None,
-) -> Line | None:
+) -> Step | None:
     """Return the trial of a routed service's next version, or None. A fact is None if it is not known.
 
     :param is_reached: the proxy reaches its present tasks.
@@ -22,4 +22,4 @@ def plan_trial(
     runs = "runs" if is_reached and has_new_container else "may run"
     condition = "" if has_new_ports else " if the port in the labels changes"
     requests = "" if has_new_ports is False else f", and gets all requests{condition}"
-    return Line(f"a trial task of service {wanted.name} {runs} first, with its volumes and secrets{requests}")
+    return Step(f"a trial task of service {wanted.name} {runs} first, with its volumes and secrets{requests}")

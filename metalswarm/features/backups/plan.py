@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Iterator, Mapping
 
-from metalswarm.actions import Line
+from metalswarm.actions import Step
 from metalswarm.compose.previews.changes import Plans, StacksUpdate
 from metalswarm.compose.services.volumes import is_pin
 from metalswarm.features.backups.history_plan import consent_to_drop
@@ -20,11 +20,11 @@ class Backups(ProgramFeature[BackupRole]):
     spec_type = BackupRole
     revision = REVISION
 
-    def describe(self, old: BackupRole | None, new: BackupRole | None, *, first: bool) -> Line | None:
+    def describe(self, old: BackupRole | None, new: BackupRole | None, *, first: bool) -> Step | None:
         if new is None and old and old.keeps:
-            return Line("volume backups end; its repository stays on the disk, and is copied to any that remain in use")
+            return Step("volume backups end; its repository stays on the disk, and is copied to any that remain in use")
         if new is None:
-            return Line("volume backups end; existing backups are kept")
+            return Step("volume backups end; existing backups are kept")
         if first and new.settings.chosen:
             return None  # every member has them, and `describe_services` names the volumes and the keepers
         before = [*_describe_role(old)] if old else []
@@ -34,9 +34,9 @@ class Backups(ProgramFeature[BackupRole]):
             parts += _describe_changes(old, new)
         if gets_history(old, new):
             parts.append("the repository gets any earlier backups that other hosts keep")
-        return Line("; ".join(parts) or "the settings of the backups are updated")
+        return Step("; ".join(parts) or "the settings of the backups are updated")
 
-    def describe_services(self, old: Fleet, new: Fleet, updates: Mapping[str, StacksUpdate]) -> Iterator[Line]:
+    def describe_services(self, old: Fleet, new: Fleet, updates: Mapping[str, StacksUpdate]) -> Iterator[Step]:
         """Name the volumes whose backups begin, or go to other places."""
         for id_, update in updates.items():
             if id_ not in new.clusters or not (wanted := new.clusters[id_].backup.volumes):
@@ -45,7 +45,7 @@ class Backups(ProgramFeature[BackupRole]):
             known = _saved_volumes(update.last, before) if before and before.to == wanted.to else set()
             if names := sorted(_saved_volumes(update.now, wanted) - known):
                 volumes = f"volume{'s' * (len(names) > 1)} {', '.join(names)}"
-                yield Line(f"{new.clusters[id_].name}: backups of {volumes} go to {', '.join(wanted.to)}")
+                yield Step(f"{new.clusters[id_].name}: backups of {volumes} go to {', '.join(wanted.to)}")
 
     def refusals(self, old: Fleet, new: Fleet, erased: Collection[str]) -> Iterator[str]:
         """Refuse installations that would erase all backups of a cluster."""

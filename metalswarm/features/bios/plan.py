@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from metalswarm.actions import Action, Line, Verb
+from metalswarm.actions import Action, Step, Verb
 from metalswarm.cluster.verdict import Difference
 from metalswarm.features.contract import Feature, Plan
 from metalswarm.settings.spec import Fleet
@@ -31,11 +31,11 @@ class Bios(Feature[Values, Seen]):
     def spec(self, fleet: Fleet, host: str) -> Values | None:
         return fleet.hosts[host].bios or None
 
-    def describe(self, old: Values | None, new: Values | None, *, first: bool) -> Line | None:
+    def describe(self, old: Values | None, new: Values | None, *, first: bool) -> Step | None:
         if values := [f"{name}: {value}" for name, value in (new or {}).items() if (old or {}).get(name) != value]:
             text = f"the host reboots unless its BIOS has these settings already ({', '.join(values)})"
-            return Line(text, may=map(Action, (Verb.CHANGE_BIOS, Verb.REBOOT)))
-        return Line("BIOS settings that are no longer managed keep their current values")
+            return Step(text, may=map(Action, (Verb.CHANGE_BIOS, Verb.REBOOT)))
+        return Step("BIOS settings that are no longer managed keep their current values")
 
     def plan(self, spec: Values | None, seen: Seen) -> Plan:
         still_due = seen.staged == spec and seen.differing

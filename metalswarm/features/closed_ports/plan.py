@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Iterator, Mapping
 
-from metalswarm.actions import Line
+from metalswarm.actions import Step
 from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.features.closed_ports.files import Installed, program_of
 from metalswarm.features.closed_ports.spec import NAME, ClosedPorts, addresses_in, bmc_entries, member_entries
@@ -21,28 +21,28 @@ class ClosedPortsFeature(ProgramFeature[ClosedPorts]):
     spec_type = ClosedPorts
     revision = program_of(_SAMPLE).revision
 
-    def describe(self, old: ClosedPorts | None, new: ClosedPorts | None, *, first: bool) -> Line | None:
+    def describe(self, old: ClosedPorts | None, new: ClosedPorts | None, *, first: bool) -> Step | None:
         """Leave the default to the lines of a join or departure. Other features name the ports that they add."""
         if new is None:
             return None
         if not new.enabled:
-            return Line("the cluster's ports are open to everyone (`closed_ports.enabled: false`)")
+            return Step("the cluster's ports are open to everyone (`closed_ports.enabled: false`)")
         exceptions = _exceptions(new)
         if old and old.enabled and _exceptions(old) == exceptions:
             is_same = (old.apis, old.interface) == (new.apis, new.interface)
-            return None if is_same else Line("the closed ports follow the new settings of the cluster")
+            return None if is_same else Step("the closed ports follow the new settings of the cluster")
         if first and not exceptions:
             return None
         closed = "containers" if new.has_firewall else "strangers and containers"
         kept = "; the APIs and consoles stay open only to this workstation, and `metalswarm context` adds one"
         apis = "" if new.has_firewall else kept
-        return Line(f"the cluster's ports are closed to {closed} (no service restarts){apis}{exceptions}")
+        return Step(f"the cluster's ports are closed to {closed} (no service restarts){apis}{exceptions}")
 
-    def describe_services(self, old: Fleet, new: Fleet, updates: Mapping[str, StacksUpdate]) -> Iterator[Line]:
+    def describe_services(self, old: Fleet, new: Fleet, updates: Mapping[str, StacksUpdate]) -> Iterator[Step]:
         if bmc_entries(old) != bmc_entries(new):
             for id_, cluster in new.clusters.items():
                 if id_ in old.clusters and {*old.clusters[id_].hosts} == {*cluster.hosts}:
-                    yield Line(f"{cluster.name}: its hosts get the new list of BMCs that containers must not reach")
+                    yield Step(f"{cluster.name}: its hosts get the new list of BMCs that containers must not reach")
 
     def plan(self, spec: ClosedPorts | None, seen: ProgramState) -> Plan:
         return super().plan(spec if spec and spec.enabled else None, seen)

@@ -5,7 +5,7 @@ import re
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
-from metalswarm.actions import Line
+from metalswarm.actions import Step
 from metalswarm.advice import on_host
 from metalswarm.cluster.verdict import Difference
 from metalswarm.compose.previews.changes import StacksUpdate
@@ -30,11 +30,11 @@ class Firewall(Feature[FirewallSpec, Installed]):
     spec_type = FirewallSpec
     revision = revision_of(PROGRAM.digest, render_rules(_SAMPLE))
 
-    def describe(self, old: FirewallSpec | None, new: FirewallSpec | None, *, first: bool) -> Line | None:
+    def describe(self, old: FirewallSpec | None, new: FirewallSpec | None, *, first: bool) -> Step | None:
         if new is None:
-            return Line("the firewall is removed")
+            return Step("the firewall is removed")
         if old and replace(old, peers=new.peers) == new:
-            return Line("the firewall's list of members is updated")
+            return Step("the firewall's list of members is updated")
         ports = {", ".join(str(port) for port in new.apis if f"{port}/tcp" not in new.ports): new.admins, **new.ports}
         parts = [f"{port} from {', '.join(sources)}" for port, sources in ports.items() if port and sources]
         parts += [f"the APIs also from {', '.join(guests)}" for guests in {*new.guests.values()}]
@@ -43,9 +43,9 @@ class Firewall(Feature[FirewallSpec, Installed]):
         parts += ["VRRP from the local network"] if new.vrrp else []
         parts += ["other published ports from all", f"all ports from {', '.join(('members', *new.members))}"]
         how = "" if old else "nftables is installed, its service is masked, and "
-        return Line(f"{how}the firewall admits only ({'; '.join(parts)}), tried on one host first")
+        return Step(f"{how}the firewall admits only ({'; '.join(parts)}), tried on one host first")
 
-    def describe_services(self, old: Fleet, new: Fleet, updates: Mapping[str, StacksUpdate]) -> Iterator[Line]:
+    def describe_services(self, old: Fleet, new: Fleet, updates: Mapping[str, StacksUpdate]) -> Iterator[Step]:
         """List all published ports of a cluster if the update changes one of them, or the rules."""
         for cluster, update in updates.items():
             old_rules, new_rules = _written_rules(old, cluster), _written_rules(new, cluster)
@@ -53,7 +53,7 @@ class Firewall(Feature[FirewallSpec, Installed]):
                 continue
             ports = describe_ports(new, cluster, update.now)
             if old_rules != new_rules or ports != describe_ports(old, cluster, update.last):
-                yield from (Line(f"{new.clusters[cluster].name}: {text}") for text in ports)
+                yield from (Step(f"{new.clusters[cluster].name}: {text}") for text in ports)
 
     def refusals(self, old: Fleet, new: Fleet, erased: Collection[str]) -> Iterator[str]:
         """Refuse a join in the update that removes a cluster's firewall, because no step would admit that host."""

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from functools import partial
 
-from metalswarm.actions import Line
+from metalswarm.actions import Step
 from metalswarm.cluster.verdict import Difference
 from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.features.contract import Feature, Plan
@@ -21,27 +21,27 @@ class Floating(Feature[FloatingSpec, Candidate]):
     spec_type = FloatingSpec
     revision = revision_of(SCRIPT.text, *UNITS.values())
 
-    def describe(self, old: FloatingSpec | None, new: FloatingSpec | None, *, first: bool) -> Line | None:
+    def describe(self, old: FloatingSpec | None, new: FloatingSpec | None, *, first: bool) -> Step | None:
         if new is None:
-            return Line("the floating address is removed; it stops answering unless another host can hold it")
+            return Step("the floating address is removed; it stops answering unless another host can hold it")
         if old and replace(old, peers=new.peers) == new:
-            return Line("the floating address's list of hosts is updated")
+            return Step("the floating address's list of hosts is updated")
         checks = ", ".join(("the API" if new.api else "Docker", *(f"port {port}" for port in new.ports)))
         address = f"the floating address {new.address} (checks {checks})"
         if old is None:
-            return Line(f"keepalived, nftables, arping and conntrack are installed for {address}")
+            return Step(f"keepalived, nftables, arping and conntrack are installed for {address}")
         if old.address != new.address:
-            return Line(f"{old.address} stops answering, and is replaced by {address}")
-        return Line(f"{address} is updated")
+            return Step(f"{old.address} stops answering, and is replaced by {address}")
+        return Step(f"{address} is updated")
 
-    def describe_outages(self, fleet: Fleet, updates: Mapping[str, StacksUpdate]) -> Iterator[Line]:
+    def describe_outages(self, fleet: Fleet, updates: Mapping[str, StacksUpdate]) -> Iterator[Step]:
         """Announce the updates of services behind the address. Swarm replaces their tasks without a handover."""
         for cluster, update in updates.items():
             if spec := next(iter(candidates(fleet, cluster).values()), None):
                 name = fleet.clusters[cluster].name
                 for service, ports in update.restarted_host_ports().items():
                     if closed := ", ".join(f"{spec.address}:{port}" for port in spec.ports if str(port) in ports):
-                        yield Line(f"{name}: {closed} may fail for a few seconds while service {service} is updated")
+                        yield Step(f"{name}: {closed} may fail for a few seconds while service {service} is updated")
 
     def plan(self, spec: FloatingSpec | None, seen: Candidate) -> Plan:
         differences = tuple(_differences(spec, seen))

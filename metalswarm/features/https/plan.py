@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from urllib.parse import urlsplit
 
-from metalswarm.actions import Line
+from metalswarm.actions import Step
 from metalswarm.features.https.files import PROGRAM
 from metalswarm.features.https.spec import NAME, HttpsRole
 from metalswarm.features.program_plan import ProgramFeature
@@ -19,14 +19,14 @@ class Https(ProgramFeature[HttpsRole]):
     def revision(self) -> str:
         return PROGRAM.revision
 
-    def describe(self, old: HttpsRole | None, new: HttpsRole | None, *, first: bool) -> Line:
+    def describe(self, old: HttpsRole | None, new: HttpsRole | None, *, first: bool) -> Step:
         if new is None:
-            return Line("the HTTPS certificates and their keys are deleted, and their renewal is removed")
+            return Step("the HTTPS certificates and their keys are deleted, and their renewal is removed")
         issuer = f"{urlsplit(new.server).netloc} (account {new.email})"
         if old is None:
             lego = f"lego {new.lego.version} is downloaded, and" if new.lego else "lego,"
             how = f", by DNS records at {new.dns.provider}" if new.dns else ""
-            return Line(f"{lego} openssl and python3 are installed, to obtain HTTPS certificates from {issuer}{how}")
+            return Step(f"{lego} openssl and python3 are installed, to obtain HTTPS certificates from {issuer}{how}")
         changes = [*_method_changes(old, new)]
         if old.server != new.server:
             changes.append(f"the HTTPS certificates are replaced with new ones from {issuer}")
@@ -35,7 +35,7 @@ class Https(ProgramFeature[HttpsRole]):
             changes.append("the old certificates and the old account are then revoked")
         elif replace(old, proxies=new.proxies) == new:
             changes.append("the list of HTTPS proxies is updated")
-        return Line("; ".join(changes) or f"the renewal of HTTPS certificates from {issuer} is updated")
+        return Step("; ".join(changes) or f"the renewal of HTTPS certificates from {issuer} is updated")
 
 
 def _method_changes(old: HttpsRole, new: HttpsRole) -> Iterator[str]:

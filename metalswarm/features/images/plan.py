@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
-from metalswarm.actions import Line
+from metalswarm.actions import Step
 from metalswarm.features.images.files import SCRIPT, SERVICE, TIMER
 from metalswarm.features.program_plan import ProgramFeature
 from metalswarm.host.script import revision_of
@@ -24,11 +24,11 @@ class Images(ProgramFeature[int]):
     def stored(self, props: Mapping[str, Any]) -> int | None:
         return None if props.get("keep") else super().stored(props)
 
-    def describe(self, old: int | None, new: int | None, *, first: bool) -> Line | None:
+    def describe(self, old: int | None, new: int | None, *, first: bool) -> Step | None:
         if new is None:
-            return Line("the daily removal of unused images ends")
+            return Step("the daily removal of unused images ends")
         # A new host gets the timer together with Docker Engine, which has its own line.
-        return None if first else Line(f"unused images are removed daily (keep_images: {new})")
+        return None if first else Step(f"unused images are removed daily (keep_images: {new})")
 
 
 FEATURE = Images()

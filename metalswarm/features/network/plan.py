@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from ipaddress import ip_interface
 from typing import Any
 
-from metalswarm.actions import Action, Line, Verb
+from metalswarm.actions import Action, Step, Verb
 from metalswarm.cluster.verdict import Difference
 from metalswarm.features.contract import Feature, Plan
 from metalswarm.host.hardware import Nic
@@ -56,14 +56,14 @@ class Network(Feature[NetworkSpec, Seen]):
 
         return repr(json.loads(super().edit(spec), object_hook=shared))
 
-    def describe(self, old: NetworkSpec | None, new: NetworkSpec | None, *, first: bool) -> Line | None:
+    def describe(self, old: NetworkSpec | None, new: NetworkSpec | None, *, first: bool) -> Step | None:
         if new is None:
-            return Line("the network is no longer managed and stays as it is")
+            return Step("the network is no longer managed and stays as it is")
         text = f"the network changes ({'; '.join([str(new), *new.changes(old)])}; rolled back unless it works)"
         # An installation configures the network itself, except an earlier one.
         routes = "".join(f", route {route}" for route in new.all_static_routes)
         installed = f"the network becomes {new}{routes}, unless the host has it already"
-        return Line(installed if first else text, may=[Action(Verb.CHANGE_NETWORK)])
+        return Step(installed if first else text, may=[Action(Verb.CHANGE_NETWORK)])
 
     def plan(self, spec: NetworkSpec | None, seen: Seen) -> Plan:
         if spec is None or (seen.document and is_same(seen.with_same_cards(spec), seen.document)):

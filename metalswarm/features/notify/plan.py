@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from metalswarm.actions import Line
+from metalswarm.actions import Step
 from metalswarm.features.notify.spec import NAME, NotifySpec
 from metalswarm.features.program_plan import ProgramFeature
 from metalswarm.features.timers.files import timer_program
@@ -19,19 +19,19 @@ class Notify(ProgramFeature[NotifySpec]):
     def revision(self) -> str:
         return PROGRAM.revision
 
-    def describe(self, old: NotifySpec | None, new: NotifySpec | None, *, first: bool) -> Line:
+    def describe(self, old: NotifySpec | None, new: NotifySpec | None, *, first: bool) -> Step:
         if new is None:
-            return Line("the timer for notifications is removed")
+            return Step("the timer for notifications is removed")
         targets = f"the URL in secret {new.webhook}"
         if new.heartbeat:
             targets += f", and heartbeats to the URL in secret {new.heartbeat}"
         is_tested = new.manager and (old is None or old.digest != new.digest or not old.manager)
         tested = "; a test message checks the URL" if is_tested else ""
         if old is None:
-            return Line(f"python3 and a timer are installed, which sends notifications to {targets}{tested}")
+            return Step(f"python3 and a timer are installed, which sends notifications to {targets}{tested}")
         if replace(old, digest=new.digest) == new:
             targets += " (new value)"
-        return Line(f"notifications go to {targets}{tested}")
+        return Step(f"notifications go to {targets}{tested}")
 
 
 FEATURE = Notify()

@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterator, Mapping
 from ipaddress import IPv4Network
 
-from metalswarm.actions import Line
+from metalswarm.actions import Step
 from metalswarm.advice import on_host
 from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.features.private_network.files import TABLE, UNITS, Survey
@@ -26,11 +26,11 @@ class PrivateNetworkFeature(ProgramFeature[TunnelSpec]):
     spec_type = TunnelSpec
     revision = revision_of(TABLE, *UNITS.values())
 
-    def describe(self, old: TunnelSpec | None, new: TunnelSpec | None, *, first: bool) -> Line | None:
+    def describe(self, old: TunnelSpec | None, new: TunnelSpec | None, *, first: bool) -> Step | None:
         if new is None:
-            return Line("the private network is removed")
+            return Step("the private network is removed")
         if old is None:
-            return Line(
+            return Step(
                 f"wireguard-tools and nftables are installed, and it gets {new.own.address} in the private network "
                 f"({new.port}/udp, MTU {new.mtu}); the cluster's ports are closed outside it"
             )
@@ -40,16 +40,16 @@ class PrivateNetworkFeature(ProgramFeature[TunnelSpec]):
             "all hosts get new keys at once, which pauses their traffic briefly": old.seed_number != new.seed_number,
             "the list of peers is updated": old.peers != new.peers,
         }
-        return Line(f"private network: {'; '.join(text for text, due in changes.items() if due) or 'it is updated'}")
+        return Step(f"private network: {'; '.join(text for text, due in changes.items() if due) or 'it is updated'}")
 
-    def describe_services(self, old: Fleet, new: Fleet, updates: Mapping[str, StacksUpdate]) -> Iterator[Line]:
+    def describe_services(self, old: Fleet, new: Fleet, updates: Mapping[str, StacksUpdate]) -> Iterator[Step]:
         """Name the first hosts that would have given a new cluster the private network for their `address`."""
         for id_ in sorted(old.clusters.keys() & new.clusters.keys()):
             was, will = (
                 [one.name for one in fleet.members(id_) if is_public(one.access.address)] for fleet in (old, new)
             )
             if will and not (was or new.clusters[id_].private_network):
-                yield Line(
+                yield Step(
                     f"{new.clusters[id_].name}: its traffic to the public addresses of {', '.join(will)} is not "
                     "encrypted, because only a new cluster can get a private network"
                 )

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from metalswarm.actions import Action, Line, Verb
+from metalswarm.actions import Action, Step, Verb
 from metalswarm.cluster.verdict import Difference
 from metalswarm.features.contract import Feature, Plan
 from metalswarm.settings.spec import Fleet
@@ -37,10 +37,10 @@ class Reboot(Feature[str, Seen]):
         # The host remembers its last label too, and does not reboot when that label comes back.
         return {"rebooted": old} if old and not new else {}
 
-    def describe(self, old: str | None, new: str | None, *, first: bool) -> Line | None:
+    def describe(self, old: str | None, new: str | None, *, first: bool) -> Step | None:
         if new and first:
-            return Line(f"the host reboots ({new}) if its system has had another label", may=[Action(Verb.REBOOT)])
-        return Line(f"the host reboots ({new})", [Action(Verb.REBOOT)]) if new else None
+            return Step(f"the host reboots ({new}) if its system has had another label", may=[Action(Verb.REBOOT)])
+        return Step(f"the host reboots ({new})", [Action(Verb.REBOOT)]) if new else None
 
     def plan(self, spec: str | None, seen: Seen) -> Plan:
         if not seen.rebooted:

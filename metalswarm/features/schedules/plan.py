@@ -1,6 +1,6 @@
 """Decisions about the timer for scheduled jobs. It has no key: a label in a Compose file gives it to the managers."""
 
-from metalswarm.actions import Line
+from metalswarm.actions import Step
 from metalswarm.features.program_plan import ProgramFeature
 from metalswarm.features.timers.files import timer_program
 
@@ -16,10 +16,10 @@ class Schedules(ProgramFeature[bool]):
     def revision(self) -> str:
         return PROGRAM.revision
 
-    def describe(self, old: bool | None, new: bool | None, *, first: bool) -> Line:
+    def describe(self, old: bool | None, new: bool | None, *, first: bool) -> Step:
         if new:
-            return Line("python3 and a timer are installed for scheduled jobs")
-        return Line("the timer for scheduled jobs is removed")
+            return Step("python3 and a timer are installed for scheduled jobs")
+        return Step("the timer for scheduled jobs is removed")
 
 
 FEATURE = Schedules()

@@ -6,7 +6,7 @@ import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 
-from metalswarm.actions import Line
+from metalswarm.actions import Step
 from metalswarm.cluster.verdict import Difference
 from metalswarm.features.contract import Feature, Plan
 
@@ -128,17 +128,17 @@ def _unknown(keys: Mapping[str, re.Match[str]], known: Collection[str]) -> list[
 class SshKeys(Feature[Keys, Authorized]):
     name = "ssh_keys"
 
-    def describe(self, old: Keys | None, new: Keys | None, *, first: bool) -> Line | None:
+    def describe(self, old: Keys | None, new: Keys | None, *, first: bool) -> Step | None:
         if new is None:
-            return Line("SSH keys are no longer managed, and all of them stay valid") if old else None
+            return Step("SSH keys are no longer managed, and all of them stay valid") if old else None
         before, after = by_id(old), by_id(new)
         revoked = [name for id_, name in before.items() if id_ not in after]
         added = [name for id_, name in after.items() if id_ not in before]
         if old is None:
-            return Line(f"SSH keys: authorizes {', '.join(added)}; revokes any others that `ssh_keys` had listed")
+            return Step(f"SSH keys: authorizes {', '.join(added)}; revokes any others that `ssh_keys` had listed")
         parts = [f"revokes {', '.join(revoked)} in all accounts"] if revoked else []
         parts += [f"authorizes {', '.join(added)}"] if added else []
-        return Line(f"SSH keys: {'; '.join(parts) or 'the same keys stay valid'}")
+        return Step(f"SSH keys: {'; '.join(parts) or 'the same keys stay valid'}")
 
     def plan(self, spec: Keys | None, seen: Authorized) -> Plan:
         if spec is None:

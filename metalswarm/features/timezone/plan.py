@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from metalswarm.actions import Line
+from metalswarm.actions import Step
 from metalswarm.cluster.verdict import Difference
 from metalswarm.features.contract import Feature, Plan
 from metalswarm.settings.spec import Fleet
@@ -17,11 +17,11 @@ class Timezone(Feature[Values, Values]):
     def spec(self, fleet: Fleet, host: str) -> Values | None:
         return fleet.hosts[host].settings or None
 
-    def describe(self, old: Values | None, new: Values | None, *, first: bool) -> Line | None:
+    def describe(self, old: Values | None, new: Values | None, *, first: bool) -> Step | None:
         old, new = old or {}, new or {}
         changed = [f"{name} becomes {value}" for name, value in new.items() if old.get(name) != value]
         changed += [f"{name} is no longer managed and stays as it is" for name in old if name not in new]
-        return Line(", ".join(changed))
+        return Step(", ".join(changed))
 
     def plan(self, spec: Values | None, seen: Values) -> Plan:
         wanted = (spec or {}).items()

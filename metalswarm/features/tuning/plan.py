@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from metalswarm.actions import Action, Line, Verb
+from metalswarm.actions import Action, Step, Verb
 from metalswarm.cluster.hooks import fingerprint
 from metalswarm.cluster.verdict import Difference
 from metalswarm.features.contract import Feature, Plan
@@ -43,12 +43,12 @@ class Tuning(Feature[HookSpec, Seen]):
     def stored(self, props: Mapping[str, Any]) -> HookSpec | None:
         return decode(HookSpec, props) if props else None
 
-    def describe(self, old: HookSpec | None, new: HookSpec | None, *, first: bool) -> Line | None:
+    def describe(self, old: HookSpec | None, new: HookSpec | None, *, first: bool) -> Step | None:
         was, will = (kernel_values(each) if each else {} for each in (old, new))
         changed = [f"{_name(path)}: {value}" for path, value in will.items() if was.get(path) != value]
         changed += [f"{_name(path)}: as before the profile" for path in was if path not in will]
         action = Action(Verb.RUN_HOOK if new else Verb.END_HOOK, name=HOOK)
-        return Line(f"kernel settings are applied ({', '.join(changed)})", may=[action]) if changed else None
+        return Step(f"kernel settings are applied ({', '.join(changed)})", may=[action]) if changed else None
 
     def plan(self, spec: HookSpec | None, seen: Seen) -> Plan:
         if seen.ran != (fingerprint(spec) if spec else ""):

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from metalswarm.actions import Action, Line, Verb
+from metalswarm.actions import Action, Step, Verb
 from metalswarm.cluster.verdict import Difference
 from metalswarm.features.contract import Feature, Plan
 from metalswarm.settings.spec import Fleet
@@ -27,9 +27,9 @@ class Upgrade(Feature[str, Seen]):
     def spec(self, fleet: Fleet, host: str) -> str | None:
         return fleet.hosts[host].upgrade or None
 
-    def describe(self, old: str | None, new: str | None, *, first: bool) -> Line | None:
+    def describe(self, old: str | None, new: str | None, *, first: bool) -> Step | None:
         text = f"packages are upgraded ({new}), with a reboot if needed"
-        return Line(text, may=map(Action, (Verb.UPGRADE, Verb.REBOOT))) if new else None
+        return Step(text, may=map(Action, (Verb.UPGRADE, Verb.REBOOT))) if new else None
 
     def plan(self, spec: str | None, seen: Seen) -> Plan:
         if spec and not seen.finished:

@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 from pathlib import Path
 
-from metalswarm.actions import Line, announced
+from metalswarm.actions import Step, announced
 from metalswarm.cluster.fleet_plan import FleetPlan
 from metalswarm.commands.review.quiet_settings import describe_quiet_settings
 from metalswarm.commands.review.report import Report, changed_settings
@@ -35,7 +35,7 @@ class Preview:
         self._plan = (FleetPlan(), FleetPlan())
         self._stacks: dict[str, StacksUpdate] = {}
         self._clusters: dict[tuple[str, str], tuple[str, ...]] = {}
-        self._lines: dict[Line, None] = {}
+        self._lines: dict[Step, None] = {}
         self._contents: dict[str, str] = {}
         self._is_reported = False
 
@@ -101,7 +101,7 @@ class Preview:
     def note_line(self, line: str) -> None:
         """Note a line for the end of the summary."""
         with self._lock:
-            self._lines[line if isinstance(line, Line) else Line(line)] = None
+            self._lines[line if isinstance(line, Step) else Step(line)] = None
 
     def note_cluster_change(self, cluster: str, resource: str, keys: Collection[str]) -> None:
         """Note the update of a resource that belongs to no host.
@@ -148,9 +148,9 @@ class Preview:
                 *self._lines,
             ]
             if is_update and not new.settings:
-                lines.append(Line("this summary may be incomplete, because `--target` leaves out the configuration"))
+                lines.append(Step("this summary may be incomplete, because `--target` leaves out the configuration"))
             if old.settings and edited:
-                lines += map(Line, describe_quiet_settings(last, now, alone=not lines))
+                lines += map(Step, describe_quiet_settings(last, now, alone=not lines))
             leavers = find_leavers(DeleteReason.REMOVED, last, now, built)
             erased = erased_hosts(now, changes, self._installed, leavers.erased)
             will, may = announced(lines)

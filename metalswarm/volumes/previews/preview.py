@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
-from metalswarm.actions import Action, Line, Verb, named
+from metalswarm.actions import Action, Step, Verb, named
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.compose.previews.recorded import recorded_service
@@ -50,7 +50,7 @@ class VolumesUpdate:
     killed: bool = False
     unrecorded: Collection[str] = ()
 
-    def lines(self) -> Iterator[Line]:
+    def lines(self) -> Iterator[Step]:
         """Describe the update. Lines say "may" if the host of a volume is not known."""
         bound = self.known.hosts if self._is_current else {}
         groups = find_groups(self._consumers, bound, self._hosts.values(), self.known.remote)
@@ -60,7 +60,7 @@ class VolumesUpdate:
             else:
                 yield from self._possible(group, self._possible_hosts(group))
         for name in sorted(released(self._consumers) & {*bound}):
-            yield Line(
+            yield Step(
                 f"volume {name} is no longer bound to {bound[name]}; tasks on other hosts start without its data"
             )
         yield from self._drained_before_release(bound)
@@ -74,22 +74,22 @@ class VolumesUpdate:
         yield from self._unbound({name for group in groups for name in group.volumes})
         if wanted := self.new.clusters[self.cluster].backup.volumes:
             saved_before = consumers_of(self.stacks.last) if backups else []
-            yield from map(Line, describe_new_pins(saved_before, consumers_of(self.stacks.now), wanted.excluded))
+            yield from map(Step, describe_new_pins(saved_before, consumers_of(self.stacks.now), wanted.excluded))
         yield from self._anonymous()
 
-    def _anonymous(self) -> Iterator[Line]:
+    def _anonymous(self) -> Iterator[Step]:
         """Name the anonymous volumes that the last update or refresh has seen in services of the Compose files."""
         services = {name: keys for plan in self.stacks.now.values() for name, keys in plan.get("services", {}).items()}
         for name in sorted(self.known.anonymous.keys() & services.keys()):
             paths = [path for path in self.known.anonymous[name] if not is_disposable(services[name], path)]
             if paths and not recorded_service(name, services[name]).is_job:
-                yield Line(
+                yield Step(
                     f"service {name} restarts, so that its anonymous volume at {', '.join(paths)} gets a name. "
                     "If the files cannot be kept, the update refuses",
                     may=named([name], Verb.UPDATE_SERVICE, Verb.OUTAGE),
                 )
 
-    def _drained_before_release(self, bound: Mapping[str, str]) -> Iterator[Line]:
+    def _drained_before_release(self, bound: Mapping[str, str]) -> Iterator[Step]:
         """Name the services that are still bound during a drain, because their deployment comes later."""
         freed = released(self._consumers)
         drained = {*self.drained, *self.repaired, *self.erased} & self._hosts.keys()
@@ -100,30 +100,30 @@ class VolumesUpdate:
             homes = {bound[name] for name in volumes if name in bound} or drained
             if service.is_bindable and volumes and (hosts := sorted(homes & drained)):
                 text = f"may be down while the host with the data is drained ({names_in_short(hosts)})"
-                yield Line(f"service {service.name} {text}", may=named([service.name], Verb.OUTAGE))
+                yield Step(f"service {service.name} {text}", may=named([service.name], Verb.OUTAGE))
 
-    def _erased_backups(self, host: str) -> Iterator[Line]:
+    def _erased_backups(self, host: str) -> Iterator[Step]:
         if host not in self.old.clusters[self.cluster].volume_keepers:
             return
         wanted = self.new.clusters[self.cluster].backup.volumes
         if wanted and wanted.to == (host,):
             consent = f"`limits.drop_backups: [{host}]`"
-            yield Line(
+            yield Step(
                 f"the volume backups on {host} WILL BE ERASED, without a copy; if it has any, this needs {consent}"
             )
         elif wanted:
-            yield Line(f"the volume backups on {host} WILL BE ERASED, after they are copied to the other keepers")
+            yield Step(f"the volume backups on {host} WILL BE ERASED, after they are copied to the other keepers")
         else:
-            yield Line(f"the volume backups on {host} WILL BE ERASED, without a copy, because backups end")
+            yield Step(f"the volume backups on {host} WILL BE ERASED, without a copy, because backups end")
 
-    def _erased_copies(self, host: str) -> Iterator[Line]:
+    def _erased_copies(self, host: str) -> Iterator[Step]:
         """Name the copies that a backup has replaced. The state also knows those of another machine's restore."""
         volumes, before = {*self.known.replaced.get(host, ())}, self.old.hosts[host]
         if before.evict and before.cluster == self.cluster:
             written = (name for service in self._consumers for name in service.written)
             volumes.update(name for name in written if self.old.limits.restore_time(host, name))
         for name in sorted(volumes):
-            yield Line(
+            yield Step(
                 f"volume {name}: its old copy on {host} WILL BE ERASED, with the writes that the restored backup lacks"
             )
 
@@ -192,7 +192,7 @@ class VolumesUpdate:
         fitting = choose_hosts(group, bindings, self._hosts.values(), leaving=source)
         return [host.name for host in fitting if not pinned or host.name in pinned]
 
-    def _certain(self, group: Group, groups: Collection[Group]) -> Iterator[Line]:
+    def _certain(self, group: Group, groups: Collection[Group]) -> Iterator[Step]:
         """Describe a group whose hosts are known."""
         bindings = self._bindings(group)
         sources = sorted({binding.host for binding in bindings.values()})
@@ -200,25 +200,25 @@ class VolumesUpdate:
             yield _gathering(group, bindings)
         if not sources and {*self._targets(group, "")} & {*self.drained, *self.repaired, *self.erased}:
             text = f"{group.services} may be down after the start, while the new host is changed"
-            yield Line(text, may=_outage(group))
+            yield Step(text, may=_outage(group))
         for source in sources:
             if self._loses(source, group):
                 yield from self._leaving(group, source, groups)
             else:
                 yield from self._staying(group, source)
 
-    def _staying(self, group: Group, host: str) -> Iterator[Line]:
+    def _staying(self, group: Group, host: str) -> Iterator[Step]:
         if not group.consumers:
             return
         volumes, outage = self._volumes_on(host, group), _outage(group)
         waits = _down_while_drained(host, volumes)
         if host in self.drained:
-            yield Line(f"{group.services} will {waits}", will=outage)
+            yield Step(f"{group.services} will {waits}", will=outage)
         elif host in self.repaired:
-            yield Line(f"{group.services} may {waits}", may=outage)
+            yield Step(f"{group.services} may {waits}", may=outage)
         if self._may_not_fit(host, group):
             text = f"{group.services} may stop or move if the new labels of {host} do not match its placement"
-            yield Line(text, may=_actions(group, volumes, Verb.MOVE_VOLUME))
+            yield Step(text, may=_actions(group, volumes, Verb.MOVE_VOLUME))
         if self.killed and host in self.overdue:  # that update may have moved the volumes without noting it
             yield from self._possible(group, [other for other in self._possible_hosts(group) if other != host])
 
@@ -232,7 +232,7 @@ class VolumesUpdate:
         no_place = None if self._targets(group, host) else _NOWHERE
         return plan_departure(source, self._volumes_on(host, group), self.new.limits, no_place)
 
-    def _leaving(self, group: Group, source: str, groups: Collection[Group]) -> Iterator[Line]:
+    def _leaving(self, group: Group, source: str, groups: Collection[Group]) -> Iterator[Step]:
         """Describe the fate of each volume. `limits.restore` has its own line."""
         departure = self._departure(group, source)
         yield from self._giving_up(group, departure)
@@ -240,23 +240,23 @@ class VolumesUpdate:
         volumes = departure.volumes(Fate.GIVEN_UP, *_REFUSED)
         if volumes and self._may_move_before_reinstall(group, source):
             text = f"{group.describe(volumes)} may move from {source} before that, because of its new placement"
-            yield Line(text + _downtime(group), may=_actions(group, volumes, Verb.MOVE_VOLUME))
+            yield Step(text + _downtime(group), may=_actions(group, volumes, Verb.MOVE_VOLUME))
         if departure.volumes(Fate.MOVED) and not departure.volumes(*_REFUSED):
             yield from self._moving(group, departure.volumes(Fate.MOVED), source)
 
-    def _giving_up(self, group: Group, departure: Departure) -> Iterator[Line]:
+    def _giving_up(self, group: Group, departure: Departure) -> Iterator[Step]:
         source = departure.host
         if volumes := departure.volumes(Fate.GIVEN_UP):
             text = f"{group.describe(volumes)} on {source} WILL BE GIVEN UP (limits.abandon)"
-            step = Line(text, _actions(group, volumes, Verb.GIVE_UP_VOLUME))
+            step = Step(text, _actions(group, volumes, Verb.GIVE_UP_VOLUME))
             yield step if self._targets(group, source) and source not in self.unrecorded else step.doubting(step.will)
         if volumes := self._abandoned(source, departure.volumes(Fate.MOVED)):
-            yield Line(_describe_risk(group, volumes, source), may=_actions(group, volumes, Verb.GIVE_UP_VOLUME))
+            yield Step(_describe_risk(group, volumes, source), may=_actions(group, volumes, Verb.GIVE_UP_VOLUME))
 
     def _abandoned(self, host: str, volumes: Iterable[str]) -> list[str]:
         return [name for name in volumes if is_abandoned(self.new.limits.abandon, host, [name])]
 
-    def _refusals(self, group: Group, departure: Departure, groups: Collection[Group]) -> Iterator[Line]:
+    def _refusals(self, group: Group, departure: Departure, groups: Collection[Group]) -> Iterator[Step]:
         """Announce the refusals, with one edit for all volumes that cannot leave the same host."""
         source = departure.host
         if not (refused := departure.volumes(*_REFUSED)):
@@ -264,10 +264,10 @@ class VolumesUpdate:
         leaving = (self._departure(other, source) for other in groups if self._loses(source, other))
         edit = self._way_out(group, departure.source, [name for other in leaving for name in other.volumes(*_REFUSED)])
         for obstacle, volumes in departure.by_obstacle(*_REFUSED).items():
-            yield Line(f"{group.describe(volumes)} {obstacle.describe(source)}, so the update will refuse. {edit}")
+            yield Step(f"{group.describe(volumes)} {obstacle.describe(source)}, so the update will refuse. {edit}")
         # New labels are refused only when the host's node is about to get them.
         if group.consumers and source in (*self.drained, *self.repaired):
-            yield Line(f"{group.services} may {_down_while_drained(source, refused)}", may=_outage(group))
+            yield Step(f"{group.services} may {_down_while_drained(source, refused)}", may=_outage(group))
 
     def _may_move_before_reinstall(self, group: Group, source: str) -> bool:
         """Return True if the deployment may take the volumes from a host that the state does not have."""
@@ -276,16 +276,16 @@ class VolumesUpdate:
         host = self._hosts.get(source, Host(source))
         return not (host.keeps and host.fits(group.consumers))
 
-    def _moving(self, group: Group, volumes: Sequence[str], source: str) -> Iterator[Line]:
+    def _moving(self, group: Group, volumes: Sequence[str], source: str) -> Iterator[Step]:
         targets, move = self._targets(group, source), _actions(group, volumes, Verb.MOVE_VOLUME)
         target = " or ".join(sorted(targets)) if len(targets) <= 3 else "another host"
         text = f"{group.describe(volumes)} will move from {source} to {target}"
         if self.killed or self.stacks.tried is not None:
-            yield Line(f"{text}, unless the last update has moved it{_downtime(group)}", may=move)
+            yield Step(f"{text}, unless the last update has moved it{_downtime(group)}", may=move)
         else:
-            yield Line(text + _downtime(group), will=move)
+            yield Step(text + _downtime(group), will=move)
         if group.consumers and {*targets} & {*self.drained, *self.erased}:
-            yield Line(f"{group.services} may be down again while the new host is changed", may=_outage(group))
+            yield Step(f"{group.services} may be down again while the new host is changed", may=_outage(group))
 
     def _way_out(self, group: Group, source: Source, stuck: Collection[str]) -> str:
         """Return the advice for volumes that cannot move. Only the update can tell whether they have backups."""
@@ -319,17 +319,17 @@ class VolumesUpdate:
         # An update that has failed may not have taken the volumes from these.
         return fitting + sorted({*self.overdue, *self.repaired, *returning}.difference(fitting))
 
-    def _possible(self, group: Group, hosts: Sequence[str]) -> Iterator[Line]:
+    def _possible(self, group: Group, hosts: Sequence[str]) -> Iterator[Step]:
         """Describe a group that may be on any of these hosts."""
         if losing := [host for host in hosts if self._loses(host, group)]:
             text = f"{group.describe()} may move from {names_in_short(losing)}{_DOWN}"
-            yield Line(text, may=_actions(group, group.volumes, Verb.MOVE_VOLUME))
+            yield Step(text, may=_actions(group, group.volumes, Verb.MOVE_VOLUME))
         for host in losing:
             if volumes := self._abandoned(host, group.volumes):
-                yield Line(_describe_risk(group, volumes, host), may=named(volumes, Verb.GIVE_UP_VOLUME))
+                yield Step(_describe_risk(group, volumes, host), may=named(volumes, Verb.GIVE_UP_VOLUME))
         if drained := [host for host in hosts if host in (*self.drained, *self.repaired)]:
             text = f"{group.services} may be down while the host with the data is drained ({names_in_short(drained)})"
-            yield Line(text, may=_outage(group))
+            yield Step(text, may=_outage(group))
 
     @cached_property
     def _leaving_hosts(self) -> list[str]:
@@ -343,7 +343,7 @@ class VolumesUpdate:
             return False
         return after is None or not (after.purpose.has_docker or self._is_installed(host))
 
-    def _no_longer_bound(self) -> Iterator[Line]:
+    def _no_longer_bound(self) -> Iterator[Step]:
         """Name the volumes on leaving hosts that have neither a binding nor a service any more."""
         mounted = {
             name
@@ -354,9 +354,9 @@ class VolumesUpdate:
             for host in sorted({*self.known.homes[name]} & {*self._leaving_hosts}):
                 if not is_abandoned(self.new.limits.abandon, host, [name]):
                     edit = describe_choices([give_up([host], [name])], self.new.limits)
-                    yield Line(f"volume {name} on {host} is no longer bound, so the update may refuse. {edit}")
+                    yield Step(f"volume {name} on {host} is no longer bound, so the update may refuse. {edit}")
 
-    def _unbound(self, bindable: Collection[str]) -> Iterator[Line]:
+    def _unbound(self, bindable: Collection[str]) -> Iterator[Step]:
         """Name the data on leaving hosts that cannot be bound."""
         if not self._leaving_hosts:
             return
@@ -365,40 +365,40 @@ class VolumesUpdate:
         for what in sorted(noted | declared):
             yield from self._staying_behind(what)
 
-    def _staying_behind(self, what: str) -> Iterator[Line]:
+    def _staying_behind(self, what: str) -> Iterator[Step]:
         last_seen_on = self.known.unbound.get(what, ()) if self._is_current else ()
         if certain := [host for host in last_seen_on if host in self._leaving_hosts]:
-            yield Line(f"{what} has data on {names_in_short(certain)}, which DOES NOT MOVE")
+            yield Step(f"{what} has data on {names_in_short(certain)}, which DOES NOT MOVE")
         # Swarm may have moved tasks since the last look, and earlier tasks have left their data behind.
         if possible := [host for host in self._leaving_hosts if host not in certain]:
-            yield Line(f"{what} may have data on {names_in_short(possible)}, which does not move")
+            yield Step(f"{what} may have data on {names_in_short(possible)}, which does not move")
 
 
-def describe_leftovers(known: Known, hosts: Iterable[str]) -> Iterator[Line]:
+def describe_leftovers(known: Known, hosts: Iterable[str]) -> Iterator[Step]:
     """Name the volumes that the last update has seen on hosts that leave with their disks."""
     for host in hosts:
         names = {name for name, home in known.hosts.items() if home == host}
         names.update(name for name, homes in known.homes.items() if host in homes)
         if names:
-            yield Line(
+            yield Step(
                 f"{host} keeps its copy of {', '.join(sorted(names))} on its disk; "
                 f"afterwards, `metalswarm volume purge {host}` deletes its volumes"
             )
 
 
-def _gathering(group: Group, bindings: Mapping[str, Binding]) -> Line:
+def _gathering(group: Group, bindings: Mapping[str, Binding]) -> Step:
     """Describe a group whose volumes are on several hosts."""
     moves = named(group.volumes, Verb.MOVE_VOLUME)
     pinned = sorted({binding.host for name, binding in bindings.items() if is_pin(name)})
     if len(pinned) > 1:
-        return Line(
+        return Step(
             f"{group.services} need one host, but have directories on {', '.join(pinned)}, which do not move. "
             "The update refuses until you have copied the files to one host, and `limits.abandon` names the other pins",
             may=[*moves, *_outage(group)],
         )
     sources = sorted({binding.host for binding in bindings.values()})
     text = f"{group.describe()} will move from {', '.join(sources)} to one host{_downtime(group)}"
-    return Line(text, _outage(group), moves)
+    return Step(text, _outage(group), moves)
 
 
 def _describe_risk(group: Group, volumes: Sequence[str], host: str) -> str:

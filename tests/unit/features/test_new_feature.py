@@ -11,7 +11,7 @@ PACKAGE = {
 Config, LEVELS = str, ("stack", "cluster", "pool")
 """,
     "plan": """
-from metalswarm.actions import Line
+from metalswarm.actions import Step
 from metalswarm.cluster.verdict import Difference
 from metalswarm.features.contract import Feature, Plan
 
@@ -19,7 +19,7 @@ class Motd(Feature):
     name, removable = "motd", True
 
     def describe(self, old, new, *, first):
-        return Line(f"the greeting becomes {new}")
+        return Step(f"the greeting becomes {new}")
 
     def plan(self, spec, seen):
         return Plan(() if spec == seen else (Difference("motd", str(seen), str(spec)),))

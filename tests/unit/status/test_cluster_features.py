@@ -7,7 +7,7 @@ import pytest
 from metalswarm.commands.status import observe
 from metalswarm.commands.status.ask_host import HostAnswers, with_features
 from metalswarm.context import Context
-from metalswarm.features.contract import Step
+from metalswarm.features.contract import HostStep
 from metalswarm.features.floating.answers import Candidate
 from metalswarm.features.host import observe_features
 from metalswarm.features.plan import configured
@@ -46,7 +46,7 @@ def test_status_leaves_the_arp_probe_to_the_cluster_but_a_refresh_sends_it(ctx, 
     calls, access = [], ctx.fleet.hosts["n1"].access
     floating = [change for change in configured(ctx.fleet, "n1") if change.feature.name == "floating"]
     monkeypatch.setattr("metalswarm.commands.status.ask_host.configured", lambda *_: floating)
-    monkeypatch.setattr(Step, "ssh", None)
+    monkeypatch.setattr(HostStep, "ssh", None)
     monkeypatch.setattr(HostScript, "ask", lambda script, ssh, kind, *words: calls.append(words) or Candidate())
     with_features(ctx, access, ReadyStatus(None, "ready"), bmc_answers=lambda: False)
     observe_features(ctx, access, floating)
