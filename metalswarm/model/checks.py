@@ -118,6 +118,17 @@ def _crash_loop(facts: ServiceFacts) -> Symptom | None:
     )
 
 
+def _restarts_used_up(facts: ServiceFacts) -> Symptom | None:
+    """With exit code 0, its work counts as done, although its restart policy is that of a server."""
+    service, tasks = facts.service, facts.tasks
+    if service.may_rest or not service.is_server or facts.state.problem or not facts.state.running:
+        return None
+    if any(task.is_wanted for task in tasks):
+        return None
+    cure = Cure("if it should keep running, ", Look("remove `max_attempts` from its `restart_policy`"))
+    return Symptom("has ended with exit code 0, and has no restarts left", cure=cure)
+
+
 def _missing_image(facts: ServiceFacts) -> Symptom | None:
     if not facts.hosts_without_image:
         return None
@@ -166,6 +177,7 @@ SERVICE_RULES: list[Rule[ServiceFacts]] = [
     Rule("starting", Severity.NOTE, _lack_of_tasks("starting")),
     Rule("scheduled-run", Severity.FAULT, lambda facts: facts.failed_run),
     Rule("crash-loop", Severity.FAULT, _crash_loop),
+    Rule("restarts-used-up", Severity.WARNING, _restarts_used_up),
     Rule("missing-image", Severity.FAULT, _missing_image),
     Rule("closed-ports", Severity.FAULT, lambda facts: facts.closed_ports),
     Rule("doubtful-ports", Severity.WARNING, lambda facts: facts.doubtful_ports),

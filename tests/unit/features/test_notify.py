@@ -167,7 +167,7 @@ def test_a_server_that_has_used_up_its_restarts_with_exit_code_0_is_down(world, 
     world.deploy("web", replicas=1, RestartPolicy={"Condition": "any", "MaxAttempts": 3})
     world.end_task()
     (line,) = watch()
-    assert "service web is down" in line
+    assert "service web: has ended with exit code 0, and has no restarts left" in line
 
 
 def test_a_replica_that_is_always_rejected_is_reported_while_another_serves(world, watch):
@@ -176,7 +176,7 @@ def test_a_replica_that_is_always_rejected_is_reported_while_another_serves(worl
         world.now += 5
         world.add_task("web", "rejected", error="invalid mount config", wanted="shutdown")
         world.tasks[-1]["Slot"] = 2
-    (line,) = watch()
+    (line,) = watch(700)
     assert "service web" in line
     assert "invalid mount config" in line
 

@@ -11,7 +11,7 @@ from tests.unit.small_fleet import small_fleet
 from tests.unit.swarm.test_patience import node
 
 MANAGER = replace(node("n1"), name="n1.example.net", wanted_role=Role.MANAGER.value)
-WORKER = replace(node("n2"), wanted_role=Role.WORKER.value)
+WORKER = replace(node("n2"), wanted_role=Role.WORKER.value, voter=False)
 ON_MANAGER, ON_WORKER = Agent("n1.example.net", "manager"), Agent("n2", "worker")
 
 
