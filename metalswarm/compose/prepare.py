@@ -115,7 +115,7 @@ def prepare_stacks(
     problems.raise_if_any()
     normal = {name: with_idle_jobs(document) for name, document in normal.items()}
     notes = [note for source in sources for note in _notes_about(source, normal)]
-    problems.harms.lines += (_masked(harm, sources) for name in normal for harm in find_harms(name, normal[name]))
+    problems.harms.lines += (_masked(harm, sources).text for name in normal for harm in find_harms(name, normal[name]))
     normal |= {
         one.name: with_consul(one.name, one.consul, normal[one.name]) for one in sources if one.consul and normal
     }

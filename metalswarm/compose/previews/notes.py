@@ -1,6 +1,7 @@
 """Notes about Compose files: what Swarm ignores, and what must exist already."""
 
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 from metalswarm.cluster.preview import names_in_short
@@ -73,11 +74,13 @@ def _long_starts(source: Source, normal: Mapping[str, Any]) -> Iterator[str]:
             )
 
 
-def find_harms(stack: str, normal: Mapping[str, Any]) -> Iterator[str]:
-    """Yield a line for each fault of a declared service, which refuses the update."""
+def find_harms(stack: str, normal: Mapping[str, Any]) -> Iterator[Finding]:
+    """Yield the faults of the declared services, which refuse the update."""
     for name, _, findings in _check_declared(stack, normal):
         faults = (finding for finding in findings if finding.severity is Severity.FAULT)
-        yield from (f"{stack}: {_sentences(name, fault)}" for fault in faults)
+        yield from (
+            replace(stack_note(fault.code, stack, _sentences(name, fault)), severity=fault.severity) for fault in faults
+        )
 
 
 def _service_notes(stack: str, normal: Mapping[str, Any]) -> Iterator[Finding]:

@@ -43,7 +43,7 @@ def test_a_new_rule_appears_in_the_preview_status_the_report_and_notifications(
 
     declared = {"services": {name: {"image": image} for name, image in images.items()}}
     notes = [note.text for note in find_notes(Source("shop", {}), declared)]
-    preview, advice = (notes, [*find_harms("shop", declared)]), CURE.capitalize()
+    preview, advice = (notes, [harm.text for harm in find_harms("shop", declared)]), CURE.capitalize()
     if severity is Severity.FAULT:
         assert preview == ([], [f"shop: web {WORDS}. {advice}"])
     else:
