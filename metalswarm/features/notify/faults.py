@@ -17,7 +17,7 @@ from metalswarm.model.node import Node
 from metalswarm.model.replicas import Health, replicas_by_host
 from metalswarm.model.restarts import keeps_failing
 from metalswarm.model.service import Service
-from metalswarm.model.service_state import HOST_LOST, latest_run
+from metalswarm.model.service_state import HOST_LOST, Phase, latest_run
 from metalswarm.model.snapshot import Snapshot
 from metalswarm.model.task import Task
 
@@ -93,7 +93,8 @@ def swarm_faults(swarm: Snapshot, configs: Sequence[Entry], networks: Mapping[st
     faults = dict(_of_nodes(swarm.nodes))
     failed_runs = {job.name: job.symptom(now) for job in scheduled_jobs(configs, swarm)}
     for service in swarm.services:
-        if TRIAL_LABEL not in service.labels:  # its update reports the result
+        is_trial = TRIAL_LABEL in service.labels  # its update reports the result
+        if not is_trial and (service.schedule or service.replicas != 0):
             facts = ServiceFacts(
                 service,
                 swarm,
@@ -137,6 +138,8 @@ def _of_service(facts: ServiceFacts) -> Faults:
 
 def _message_code(finding: SwarmFinding, facts: ServiceFacts) -> str:
     """Return an empty string for a note. A start is an exception, because it becomes a fault if it does not end."""
+    if finding.code == "tasks-missing" and facts.state.phase is Phase.FAILS:  # no wait helps
+        return "crash-loop"
     if finding.code != "starting":
         return finding.code if finding.severity > Severity.NOTE else ""
     if facts.service.is_job:
@@ -147,7 +150,7 @@ def _message_code(finding: SwarmFinding, facts: ServiceFacts) -> str:
 def _announce(finding: SwarmFinding, code: str, name: str, planned_work: str) -> Faults:
     message, words, cause = _MESSAGES.get(code, _Message()), finding.symptom.words, finding.symptom.cause
     kind = cause and _kind_of(cause, _TASK_ERRORS)
-    both = ": ".join(filter(None, (words or code, kind)))
+    both = ": ".join(filter(None, (words or ("" if kind else code), kind)))
     fields = {"subject": finding.subject, "name": name, "code": code, "words": words}
     alert, text, advice = (
         template.format(both=both, either=kind or words, **fields)
@@ -168,7 +171,9 @@ def _planned_work(code: str, finding: SwarmFinding, facts: ServiceFacts) -> str:
         return ""
     if finding.code == "starting":
         return "has been starting"
-    is_draining = any(node.drained and facts.service.fits(node) for node in facts.swarm.nodes)
+    is_draining = facts.state.phase is Phase.WAITS and any(
+        node.drained and facts.service.fits(node) for node in facts.swarm.nodes
+    )
     return "has been short of tasks, waiting for a drained node," if is_draining else ""
 
 
@@ -199,6 +204,8 @@ def _is_starting(tasks: Sequence[Task], now: float) -> bool:
 def _abandoned_hosts(service: Service, swarm: Snapshot) -> list[str]:
     """Return the former hosts of a global service that no node runs or takes. Swarm calls such a service complete."""
     tasks = [task for task in swarm.tasks_of(service.name) if task.wanted != "remove"] if service.is_global else []
+    if service.may_rest and tasks and tasks[-1].state == "complete":
+        return []
     if any(task.is_serving for task in tasks) or any(node.open and service.fits(node) for node in swarm.nodes):
         return []
     return sorted({swarm.node_hosts.get(task.node, "a removed node") for task in tasks})

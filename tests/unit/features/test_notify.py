@@ -176,9 +176,24 @@ def test_a_replica_that_is_always_rejected_is_reported_while_another_serves(worl
         world.now += 5
         world.add_task("web", "rejected", error="invalid mount config", wanted="shutdown")
         world.tasks[-1]["Slot"] = 2
-    (line,) = watch(700)
-    assert "service web" in line
-    assert "invalid mount config" in line
+    (line,) = watch()
+    assert "service web keeps restarting: invalid mount config" in line
+
+
+def test_a_service_without_replicas_is_no_outage(world, watch):
+    world.deploy("db")
+    world.services["db"]["Spec"]["Labels"]["metalswarm.min-replicas"] = "1"
+    world.services["db"]["UpdateStatus"] = {"State": "rollback_completed"}
+    assert not watch(700)
+
+
+def test_a_global_service_that_has_done_its_work_does_not_miss_its_node(world, watch):
+    world.deploy("setup", replicas=1, RestartPolicy={"Condition": "none"}, Placement={"Constraints": ["node.id==n2"]})
+    world.services["setup"]["Spec"]["Mode"] = {"Global": {}}
+    world.end_task()
+    set_node(world, "down")
+    (line,) = watch()
+    assert "node n2 is down" in line
 
 
 def test_the_trial_of_a_release_is_no_outage(world, watch):
