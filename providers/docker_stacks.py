@@ -29,7 +29,8 @@ from metalswarm.volumes.previews.announce import describe_binding
 
 
 class DockerStacksProvider(HostResource):
-    quiet = ("plan", "findings", "new_passwords")
+    # A refresh compares the stored inputs, which have `notes` in format 6.
+    quiet = ("plan", "findings", "notes", "new_passwords")
     may_be_begun = True
     starts_with_host = True
 

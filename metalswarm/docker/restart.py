@@ -45,5 +45,6 @@ def plan_restart(engine: EngineFacts) -> Step | None:
     """Return the restart, or None. An engine that is stopped only starts."""
     if not engine.reasons or engine.runs is False:
         return None
-    step = Step(f"Docker Engine restarts ({'; '.join(engine.reasons)})", [Action(Verb.RESTART_ENGINE)])
+    condition = "" if engine.runs else " if it runs"  # a preview groups the hosts by this text
+    step = Step(f"Docker Engine restarts{condition} ({'; '.join(engine.reasons)})", [Action(Verb.RESTART_ENGINE)])
     return step if engine.runs and not engine.may_be_current else step.doubting(step.will)

@@ -267,7 +267,7 @@ def test_no_restart_is_announced_for_an_engine_that_is_kept(inputs, born, was_ke
 
 def test_an_engine_that_was_stopped_at_the_refresh_may_only_start(inputs, born) -> None:
     (step,) = interruptions({**born, "running": False}, {**inputs, "ca": 2})
-    assert (step, len(step.will), len(step.may)) == ("Docker Engine restarts (new CA)", 0, 1)
+    assert (step, len(step.will), len(step.may)) == ("Docker Engine restarts if it runs (new CA)", 0, 1)
 
 
 def test_a_new_address_outside_the_private_network_restarts_the_engine(inputs, born) -> None:
