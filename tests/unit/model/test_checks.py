@@ -38,7 +38,7 @@ def test_a_new_rule_appears_in_the_preview_status_the_report_and_notifications(
 ):
     has_latest_tag = property(lambda service: service.image_name.endswith(":latest"))
     monkeypatch.setattr(Service, "has_latest_tag", has_latest_tag, raising=False)
-    monkeypatch.setattr(checks, "SERVICE_RULES", [*checks.SERVICE_RULES, Rule("latest-tag", severity, latest_tag)])
+    monkeypatch.setattr(checks, "SERVICE_RULES", [Rule("latest-tag", severity, latest_tag)])
     images = {"web": "shop:latest", "db": "postgres:18"}
 
     declared = {"services": {name: {"image": image} for name, image in images.items()}}
