@@ -232,7 +232,7 @@ def backup_fault(subject: str, error: str) -> Fault:
 
 
 def certificate_fault(state: str, error: str, words: str) -> Fault:
-    """Each manager copies the list of faults once a minute, so the list of a new leader may be behind.
+    """Return a fault of the certificate service. Managers copy its list once a minute, so a new leader may be behind.
 
     :param words: of the certificate service itself for the error; empty if it has only that of another program.
     """

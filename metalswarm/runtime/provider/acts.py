@@ -57,6 +57,8 @@ MODULES = (
     "metalswarm.deployment.deploy",
     "metalswarm.locks",
     "metalswarm.deployment.drift",
+    "metalswarm.deployment.results",
+    "metalswarm.deployment.steps",
     "metalswarm.volumes.inspecting.leftovers",
     "metalswarm.volumes.updating.update",
 )
