@@ -46,8 +46,8 @@ def _apply(rules: Iterable[Rule[_Facts]], facts: _Facts, subject: str) -> list[S
     findings = []
     for rule in rules:
         if symptom := rule.check(facts):
-            text, summary = f"{subject}: {symptom}", symptom.words and f"{subject}: {symptom.words}"
-            findings.append(SwarmFinding(rule.code, subject, rule.severity, text, symptom.cure, summary, symptom))
+            text = f"{subject}: {symptom}"
+            findings.append(SwarmFinding(rule.code, subject, rule.severity, text, symptom.cure, symptom))
     return findings
 
 

@@ -162,7 +162,6 @@ class Finding:
     :ivar code: short and stable name of the rule, like `crash-loop`. Programs and tests compare it, never the text.
     :ivar subject: what the finding is about, like `service shop_web`.
     :ivar text: the whole line that a command prints, so it names the subject. It may quote the output of a program.
-    :ivar summary: a line of our own words, names and numbers, without any output of a program.
     """
 
     code: str
@@ -170,7 +169,6 @@ class Finding:
     severity: Severity
     text: str
     cure: Cure | None = None
-    summary: str = ""
 
     @classmethod
     def fault(cls, code: str, subject: str, text: str, cure: Cure | None = None) -> Finding:
@@ -179,11 +177,6 @@ class Finding:
     @classmethod
     def warning(cls, code: str, subject: str, text: str, cure: Cure | None = None) -> Finding:
         return cls(code, subject, Severity.WARNING, text, cure)
-
-    @property
-    def public_text(self) -> str:
-        """Line that may leave the cluster, as to a webhook. The output that `text` quotes can contain a secret."""
-        return self.summary or f"{self.subject}: {self.code}"
 
     def next_step(self, stack: str = "") -> str:
         """Return the cure as text; empty without one."""

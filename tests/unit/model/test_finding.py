@@ -2,7 +2,7 @@
 
 import pytest
 
-from metalswarm.model.finding import REFRESH, UPDATE, Cure, Edit, Finding, Look, Run, Severity
+from metalswarm.model.finding import REFRESH, UPDATE, Cure, Edit, Look, Run
 
 HOLD = Edit("hosts.n1.hold", "repair")
 CANCEL = Run("pulumi cancel")
@@ -59,8 +59,3 @@ def test_advice_that_is_text_keeps_its_words(advice: str, named: str) -> None:
 
 def test_only_the_first_sentence_of_a_text_is_the_cure() -> None:
     assert Cure.from_text("run `pulumi up --refresh`. Or run `pulumi up`").actions == [REFRESH]
-
-
-def test_a_webhook_never_gets_the_text() -> None:
-    assert Finding.fault("crash-loop", "service web", "password=x").public_text == "service web: crash-loop"
-    assert Finding("crash-loop", "web", Severity.FAULT, "password=x", summary="web fails").public_text == "web fails"
