@@ -39,7 +39,7 @@ class MemberLink(HostResource):
             out.write(props.get("host", "formed") + "\\n")
 
 
-class Member(Resource, module="probe", name="ConsulMember"):
+class Member(Resource, module="metalswarm", name="ConsulMember"):
     def __init__(self, name, props, opts=None):
         super().__init__(MemberLink(), name, dict(props), opts)
 
