@@ -73,12 +73,19 @@ def draft_of(path: Path) -> Path:
     return path.with_name(f".{path.name}.{os.getpid()}.new")
 
 
-def write_file(path: Path, text: str) -> None:
-    """Write a file atomically. An existing one keeps its mode."""
+def write_file(path: Path, text: str, *, mode: int = 0o666, flush: bool = False) -> None:
+    """Write a file atomically. An existing one keeps its mode.
+
+    :param flush: the text is on the disk before it replaces the old one.
+    """
     path.parent.mkdir(parents=True, exist_ok=True)
     draft = draft_of(path)
     try:
-        draft.write_text(text, encoding="utf-8")
+        with open(draft, "w", encoding="utf-8", opener=lambda name, flags: os.open(name, flags, mode)) as file:
+            file.write(text)
+            if flush:
+                file.flush()
+                os.fsync(file.fileno())
         if path_exists(path):
             draft.chmod(path.stat().st_mode & 0o777)
         draft.replace(path)

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import IO
 
 from metalswarm.errors import MetalError
-from metalswarm.local.local_files import needed, reason
+from metalswarm.local.local_files import needed, reason, write_file
 from metalswarm.paths import path_exists
 from metalswarm.settings.access import BmcAddress
 
@@ -73,13 +73,7 @@ class PasswordRecords:
 
     def write(self, address: BmcAddress, change: Change) -> None:
         """Write the change atomically and flush it to disk."""
-        path = self._path(address.host)
-        fresh = path.with_suffix(f".{os.getpid()}")
-        with open(os.open(self._with_folder(fresh), os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w") as file:
-            file.write(json.dumps(asdict(change)) + "\n")
-            file.flush()
-            os.fsync(file.fileno())
-        fresh.replace(path)
+        write_file(self._path(address.host), json.dumps(asdict(change)) + "\n", mode=0o600, flush=True)
         self._flush_folder()
 
     def forget(self, host: str) -> None:
@@ -92,7 +86,8 @@ class PasswordRecords:
         """Open the empty file by which processes lock a host's BMC."""
         path = self._path(host, ".lock")
         try:
-            return open(os.open(self._with_folder(path), os.O_RDWR | os.O_CREAT, 0o600))
+            self._folder.mkdir(parents=True, exist_ok=True)
+            return open(os.open(path, os.O_RDWR | os.O_CREAT, 0o600))
         except OSError as error:
             raise self._file_error(host, error, path) from None
 
@@ -106,10 +101,6 @@ class PasswordRecords:
 
     def _path(self, host: str, suffix: str = ".json") -> Path:
         return self._folder / f"{host}{suffix}"
-
-    def _with_folder(self, path: Path) -> Path:
-        self._folder.mkdir(parents=True, exist_ok=True)
-        return path
 
     def _flush_folder(self) -> None:
         folder = os.open(self._folder, os.O_RDONLY)

@@ -1,7 +1,6 @@
 """Host records: local data about each host's last incarnation, for times when the host does not answer."""
 
 import json
-import os
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
@@ -9,7 +8,7 @@ from pathlib import Path
 from typing import Any, ClassVar
 
 from metalswarm.errors import HostError, HostFault
-from metalswarm.local.local_files import needed, reason
+from metalswarm.local.local_files import needed, reason, write_file
 
 
 @dataclass(frozen=True)
@@ -172,11 +171,8 @@ class HostRecords:
         :raises HostError: the file cannot be written. The caller must not continue.
         """
         path = self._path(host)
-        fresh = path.with_suffix(f".{os.getpid()}")
         try:
-            path.parent.mkdir(parents=True, exist_ok=True)
-            fresh.write_text(json.dumps(asdict(entry)) + "\n", encoding="utf-8")
-            fresh.replace(path)
+            write_file(path, json.dumps(asdict(entry)) + "\n")
             self._confirmed.add(path)
         except OSError as error:
             raise _file_error("written", host, error, path) from None
