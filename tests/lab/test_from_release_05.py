@@ -1,4 +1,4 @@
-"""A running cluster of release 0.5 with a built site, HTTPS, a migration, a schedule, notifications and backups."""
+"""A cluster of an earlier version with a built site, HTTPS, a migration, a schedule, notifications and backups."""
 
 from pathlib import Path
 
@@ -30,7 +30,7 @@ REPORT = {
 
 
 def write_files_of_the_release(stack: LabStack) -> None:
-    """Give the site a database instead of its shared volume, and a `.env` that enters the build."""
+    """Give the site a database instead of its shared volume, and a scheduled job."""
     file = context_of(stack) / "compose.yaml"
     document = yaml.safe_load(file.read_text())
     services = document["services"]
@@ -40,7 +40,6 @@ def write_files_of_the_release(stack: LabStack) -> None:
     services["web"]["deploy"]["labels"]["metalswarm.domain"] += f", {ORDERED}:8000"
     services["report"] = REPORT
     file.write_text(yaml.safe_dump({"services": services, "volumes": {"data": {}, "runs": {}}}))
-    (context_of(stack) / ".env").write_text("TOKEN=made-up-for-this-test\n")
 
 
 def own_tasks(stack: LabStack) -> dict[str, str]:
@@ -79,7 +78,6 @@ def webhook(lab):
 
 @pytest.fixture
 def stack(lab, pebble: Pebble, webhook: Webhook, pulumi_bin: Path, compose_bin: Path, tmp_path: Path) -> LabStack:
-    """Return the stack after the first update with the code of the release."""
     stack = describe_site(lab, pulumi_bin, tmp_path / "project", megabytes=1)
     write_files_of_the_release(stack)
     cluster = stack.fleet["clusters"]["blue"]
@@ -88,17 +86,23 @@ def stack(lab, pebble: Pebble, webhook: Webhook, pulumi_bin: Path, compose_bin: 
     configure(stack, to=[MANAGER, WORKER], schedule="weekly")
     stack.project.environment["METALSWARM_SECRET_OPS"] = webhook.url
     pebble.point(ORDERED, stack.address(MANAGER))
-    stack.compares = False
-    use_commit(stack, "9da3a9f", tmp_path / "release")
-    stack.up(timeout=900).expect()
     return stack
+
+
+def deploy_with(stack: LabStack, commit: str) -> None:
+    """Run the first update with the code of a commit, and let the scheduled job run once."""
+    stack.compares = False
+    use_commit(stack, commit, stack.project.folder.with_name("release"))
+    stack.up(timeout=900).expect()
+    stack.ssh(MANAGER, "docker service scale --detach shop_report=1")
+    wait_for("the scheduled job has run", lambda: bool(scheduled_runs(stack)), seconds=60)
 
 
 def test_the_upgrade_takes_the_secret_out_of_the_image_and_keeps_data_and_certificates(
     stack: LabStack, pebble: Pebble, webhook: Webhook
 ):
-    stack.ssh(MANAGER, "docker service scale --detach shop_report=1")
-    wait_for("the scheduled job has run", lambda: bool(scheduled_runs(stack)), seconds=60)
+    (context_of(stack) / ".env").write_text("TOKEN=made-up-for-this-test\n")
+    deploy_with(stack, "9da3a9f")
     stack.ssh(WORKER, f"echo before >{DATA}/release")
     says(stack, "volume backup")
     time = stack.ssh(WORKER, f"date -u +%FT%TZ; echo after >{DATA}/release")
@@ -128,3 +132,26 @@ def test_the_upgrade_takes_the_secret_out_of_the_image_and_keeps_data_and_certif
     write_version(stack, "2")
     stack.up().expect()
     assert served(stack) == "2"
+
+
+def processes(stack: LabStack) -> dict[str, str]:
+    """Return the start of each host's engine, Consul agent and running containers."""
+    units = "systemctl show --property=InvocationID docker consul"
+    containers = "docker ps --quiet | sort | xargs -r docker inspect --format '{{.Name}} {{.State.StartedAt}}'"
+    return {host: stack.ssh(host, f"{units}; {containers}") for host in (MANAGER, WORKER)}
+
+
+@pytest.mark.job("quiet")
+def test_an_upgrade_that_changes_no_default_restarts_no_service_and_runs_no_job(stack: LabStack, pebble: Pebble):
+    deploy_with(stack, "d657c355")
+    tasks, started, orders = own_tasks(stack), processes(stack), pebble.orders
+    assert sorted(tasks.values()) == ["complete", "running", "running", "running"]
+
+    use_checkout(stack)
+    stack.compares = True
+    stack.up().expect()
+    stack.ssh(MANAGER, "systemctl start metalswarm-https-renew.service metalswarm-schedules.service")
+    says(stack, "status")
+    assert (own_tasks(stack), processes(stack), pebble.orders) == (tasks, started, orders)
+    assert len(scheduled_runs(stack)) == 1
+    assert set(stack.preview("--refresh").expect().changes) == {"same"}
