@@ -4,12 +4,11 @@ import re
 import shlex
 from collections.abc import Sequence
 
-from metalswarm.model.finding import DOCTOR, REFRESH, Cure, Run
+from metalswarm.model.finding import DOCTOR, QUOTED, REFRESH, Cure, Run
 
 UP = f"run {REFRESH}"
 TEST_CONNECTIONS = Cure(t"run {DOCTOR}, which tests the connections")
 
-_BETWEEN_BACKTICKS = re.compile(r"`[^`]+`")
 # At the beginning of a command, also after another one.
 _PROGRAM = re.compile(r"(?:(?<=`)|(?<=[|;&(] )|(?<=\())metalswarm (?=\w)")
 
@@ -21,7 +20,7 @@ def naming_stack(text: str, stack: str) -> str:
 
 def naming_program(text: str, program: str) -> str:
     """Write the path of `metalswarm` in each command between backticks, for a shell whose PATH does not have it."""
-    return _BETWEEN_BACKTICKS.sub(lambda found: _PROGRAM.sub(lambda _: f"{program} ", found[0]), text)
+    return QUOTED.sub(lambda found: _PROGRAM.sub(lambda _: f"{program} ", found[0]), text)
 
 
 def on_host(host: str, command: str) -> str:

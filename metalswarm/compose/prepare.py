@@ -11,7 +11,7 @@ from metalswarm.compose.checking.conversion_checks import has_valid_cpus
 from metalswarm.compose.consul import CONSUL, check_access, with_consul
 from metalswarm.compose.meaning import ReadAs
 from metalswarm.compose.output_cache import OutputCache
-from metalswarm.compose.previews.notes import find_harms, find_notes
+from metalswarm.compose.previews.notes import find_notes
 from metalswarm.compose.previews.plan import plan_stack
 from metalswarm.compose.previews.sites import plan_sites
 from metalswarm.compose.previews.unasked import reading_facts
@@ -25,7 +25,7 @@ from metalswarm.compose.stacks import read_sources
 from metalswarm.compose.syntax.document import entries
 from metalswarm.compose.translating.adaptation import adapt_normal_form
 from metalswarm.errors import SettingsError
-from metalswarm.model.finding import Finding
+from metalswarm.model.finding import Finding, Severity
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import Fleet
 
@@ -114,12 +114,13 @@ def prepare_stacks(
             problems.lines.append(source.unread)
     problems.raise_if_any()
     normal = {name: with_idle_jobs(document) for name, document in normal.items()}
-    notes = [note for source in sources for note in _notes_about(source, normal)]
-    problems.harms.lines += (_masked(harm, sources).text for name in normal for harm in find_harms(name, normal[name]))
+    findings = [_masked(finding, sources) for source in sources for finding in _notes_about(source, normal)]
+    notes = [finding for finding in findings if finding.severity is not Severity.FAULT]
+    problems.harms.lines += (finding.text for finding in findings if finding.severity is Severity.FAULT)
     normal |= {
         one.name: with_consul(one.name, one.consul, normal[one.name]) for one in sources if one.consul and normal
     }
-    shown = tuple(_masked(note, sources) for note in (*notes, *checked))
+    shown = (*notes, *(_masked(note, sources) for note in checked))
     return Prepared(sources, normal, shown, harms=tuple(problems.harms.lines))
 
 

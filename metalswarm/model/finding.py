@@ -112,7 +112,7 @@ class Cure:
 
         The cure ends with the first sentence, or before an alternative.
         """
-        masked = _QUOTED.sub(lambda quoted: "x" * len(quoted[0]), advice)
+        masked = QUOTED.sub(lambda quoted: "x" * len(quoted[0]), advice)
         end = min((place for place in map(masked.find, (". ", "; or ")) if place >= 0), default=len(advice))
         if edit := _IN_SETTINGS.search(masked[:end]):
             before, after = advice[: edit.start()], advice[edit.end() : end]
@@ -187,7 +187,7 @@ class Finding:
         return {**known, "text": self.text, "next_step": self.next_step(stack)}
 
 
-_QUOTED = re.compile(r"`[^`]+`")
+QUOTED = re.compile(r"`[^`]+`")
 _IN_SETTINGS = re.compile(r"\b(?:in|from) (the (?:inventory|stack file))\b")
 # Options of `metalswarm ssh` come before the host.
 _OF_A_STACK = re.compile(
@@ -229,7 +229,7 @@ def _joined(parts: Iterable[str | Run | Edit | Look | Cure]) -> tuple[str | Run 
 def _with_commands(words: str) -> Iterator[str | Run]:
     """Find the commands in advice that is text. Typed without its stack, one would change the selected stack."""
     start = 0
-    for quoted in _QUOTED.finditer(words):
+    for quoted in QUOTED.finditer(words):
         if command := _OF_A_STACK.search(quoted[0]):
             yield words[start : quoted.start()]
             yield Run(quoted[0][1 : command.end()], quoted[0][command.end() : -1].removeprefix(" "))

@@ -28,7 +28,7 @@ SILENTLY = ("tmpfs",)
 
 
 def find_notes(source: Source, normal: Mapping[str, Any]) -> Iterator[Finding]:
-    """Yield the notes and warnings about one Docker stack.
+    """Yield the notes and warnings about one Docker stack, and the faults that refuse its update.
 
     :param normal: result of `docker stack config`.
     """
@@ -49,7 +49,7 @@ def find_notes(source: Source, normal: Mapping[str, Any]) -> Iterator[Finding]:
                 text = f"{kind.removesuffix('s')} {entry.get('name', name)} is external, so it must exist in the swarm"
                 yield stack_note("external-object", source.name, text)
     yield from (stack_note("unset-variables", source.name, text) for text in _unset_variables(source, normal))
-    yield from _service_notes(source.name, normal)
+    yield from _check_declared(source.name, normal)
     yield from (stack_note("long-start", source.name, text) for text in _long_starts(source, normal))
 
 
@@ -74,43 +74,27 @@ def _long_starts(source: Source, normal: Mapping[str, Any]) -> Iterator[str]:
             )
 
 
-def find_harms(stack: str, normal: Mapping[str, Any]) -> Iterator[Finding]:
-    """Yield the faults of the declared services, which refuse the update."""
-    for name, _, findings in _check_declared(stack, normal):
-        faults = (finding for finding in findings if finding.severity is Severity.FAULT)
-        yield from (
-            replace(stack_note(fault.code, stack, _sentences(name, fault)), severity=fault.severity) for fault in faults
-        )
-
-
-def _service_notes(stack: str, normal: Mapping[str, Any]) -> Iterator[Finding]:
-    for name, consumer, findings in _check_declared(stack, normal):
-        yield from (_as_note(stack, name, finding) for finding in findings if finding.severity is not Severity.FAULT)
+def _check_declared(stack: str, normal: Mapping[str, Any]) -> Iterator[Finding]:
+    """Apply the rules about services to the declared ones, which have no tasks."""
+    swarm = Snapshot(declared_services(stack, normal))
+    for service, consumer in zip(swarm.services, consumers_in(stack, normal), strict=True):
+        name = service.name.removeprefix(f"{stack}_")
+        facts = ServiceFacts(service, swarm, must_stop_first=consumer.stops_first, loose_data=_loose_data(consumer))
+        yield from (_as_remark(stack, name, finding) for finding in check_service(facts))
         if pin_of(consumer.name) in consumer.written and consumer.obstacle:
             text = f"the label {PINNED} has no effect on {name} ({consumer.obstacle})"
             yield stack_note("pin-without-effect", stack, text)
-
-
-def _check_declared(stack: str, normal: Mapping[str, Any]) -> Iterator[tuple[str, Consumer, list[SwarmFinding]]]:
-    """Apply the rules about services to the declared ones, which have no tasks. Yield their names in the file."""
-    swarm = Snapshot(declared_services(stack, normal))
-    for service, consumer in zip(swarm.services, consumers_in(stack, normal), strict=True):
-        facts = ServiceFacts(service, swarm, must_stop_first=consumer.stops_first, loose_data=_loose_data(consumer))
-        yield service.name.removeprefix(f"{stack}_"), consumer, check_service(facts)
 
 
 def _loose_data(consumer: Consumer) -> Sequence[str]:
     return () if consumer.obstacle or any(map(ONE_HOST.match, consumer.constraints)) else consumer.other_data
 
 
-def _as_note(stack: str, name: str, finding: SwarmFinding) -> Finding:
-    remark = stack_warning if finding.severity > Severity.NOTE else stack_note
-    return remark(finding.code, stack, _sentences(name, finding))
-
-
-def _sentences(name: str, finding: SwarmFinding) -> str:
+def _as_remark(stack: str, name: str, finding: SwarmFinding) -> Finding:
     text, cure = f"{name} {finding.symptom}", finding.next_step()
-    return f"{text}. {cure[0].upper()}{cure[1:]}" if cure else text
+    sentences = f"{text}. {cure[0].upper()}{cure[1:]}" if cure else text
+    remark = stack_warning if finding.severity is Severity.WARNING else stack_note
+    return replace(remark(finding.code, stack, sentences), severity=finding.severity)
 
 
 def _ignores_restart(service: Mapping[str, Any]) -> bool:

@@ -3,13 +3,12 @@
 from dataclasses import replace
 
 import pytest
+import yaml
 
 from metalswarm.commands.report.facts import page_of
 from metalswarm.commands.report.page import render_page
 from metalswarm.commands.status.report import FleetStatus
 from metalswarm.commands.status.stacks import compare_stacks
-from metalswarm.compose.previews.notes import find_harms, find_notes
-from metalswarm.compose.source import Source
 from metalswarm.compose.syntax.service import declared_services
 from metalswarm.model import checks
 from metalswarm.model.checks import Rule, check_node, check_service
@@ -20,6 +19,7 @@ from metalswarm.model.node import Node, Role
 from metalswarm.model.service import Service
 from metalswarm.model.snapshot import Snapshot
 from metalswarm.swarm.supervision.advice import SwarmServices
+from tests.unit.compose.projects import prepare
 from tests.unit.features.test_notify import watch as watch
 from tests.unit.features.test_notify import webhook as webhook
 from tests.unit.features.timer_world import world as world
@@ -42,8 +42,8 @@ def test_a_new_rule_appears_in_the_preview_status_the_report_and_notifications(
     images = {"web": "shop:latest", "db": "postgres:18"}
 
     declared = {"services": {name: {"image": image} for name, image in images.items()}}
-    notes = [note.text for note in find_notes(Source("shop", {}), declared)]
-    preview, advice = (notes, [harm.text for harm in find_harms("shop", declared)]), CURE.capitalize()
+    prepared, advice = prepare(tmp_path, yaml.safe_dump(declared), compose=False), CURE.capitalize()
+    preview = [note.text for note in prepared.findings if note.code == "latest-tag"], [*prepared.harms]
     if severity is Severity.FAULT:
         assert preview == ([], [f"shop: web {WORDS}. {advice}"])
     else:
