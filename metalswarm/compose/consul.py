@@ -2,13 +2,11 @@
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from metalswarm.settings.secrets.seeds import describe_number, split_number
 from metalswarm.settings.spec import ClusterSpec, Fleet
-
-if TYPE_CHECKING:
-    from metalswarm.settings.problems import Problems
+lazy from metalswarm.settings.problems import Problems
 
 CONSUL = "consul"
 """Key in the plan of such a stack, with the rotation numbers of the CAs that its services trust."""

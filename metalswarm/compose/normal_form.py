@@ -17,6 +17,7 @@ import yaml
 from metalswarm.compose.output_cache import Output, OutputCache
 from metalswarm.compose.source import Source, below
 from metalswarm.compose.syntax.document import entries, find_line, read_document
+from metalswarm.compose.syntax.objects import networks_in
 from metalswarm.compose.syntax.variables import WITH_COMPOSE
 from metalswarm.errors import SettingsError
 from metalswarm.local.workstation import docker_temporary
@@ -163,9 +164,7 @@ def read_config(source: Source, status: int, output: str, errors: str, *, folder
 def with_mtu(document: Mapping[str, Any], mtu: int) -> dict[str, Any]:
     """Give the MTU to each overlay network that the stack creates, unless it has its own."""
     networks = {name: dict(entry or {}) for name, entry in (document.get("networks") or {}).items()}
-    if any(
-        "default" in (service.get("networks") or ["default"]) for service in (document.get("services") or {}).values()
-    ):
+    if "default" in networks_in(document):
         networks.setdefault("default", {})
     for entry in networks.values():
         if not entry.get("external") and entry.get("driver", "overlay") == "overlay":

@@ -27,7 +27,6 @@ from metalswarm.settings.reading.yaml_files import StackLoader, read_yaml
 from metalswarm.settings.secrets.seeds import with_seed
 from metalswarm.settings.sections.artifact import Artifact
 from metalswarm.settings.sections.consul_release import BUILT_IN
-from metalswarm.settings.sections.limits import Limits
 from metalswarm.settings.sections.private_network import PrivateNetwork
 from metalswarm.settings.sections.renamed import Renamed
 from metalswarm.settings.spec import (
@@ -50,8 +49,6 @@ PORTAINER_VERSION = "2.45.3"
 # Fields of the same name are copied, so that a new setting of a pool needs no line here.
 _OF_POOL = [field.name for field in dataclasses.fields(HostSpec) if field.name in PoolModel.model_fields]
 _OF_FACTS = [field.name for field in dataclasses.fields(HostFacts)]
-_NOTHING = HostIntent()
-_OF_EITHER = ("power_restore", "boot_device", "boot_mode")
 
 
 Unencrypted = Callable[[], Collection[str]]
@@ -60,8 +57,6 @@ Unencrypted = Callable[[], Collection[str]]
 
 def resolve(intent: Intent, inventory: Inventory, owner: str, unencrypted: Unencrypted = tuple) -> Fleet:
     """Build the fleet from settings without problems."""
-    limits = _checked(intent.limits)
-    ready = _checked(intent.ready)
     members: dict[str | None, set[str]] = {name: set() for name in (None, *intent.clusters)}
     for pool in intent.pools.values():
         members[_checked(pool).cluster].update(_checked(pool).hosts)
@@ -74,7 +69,7 @@ def resolve(intent: Intent, inventory: Inventory, owner: str, unencrypted: Unenc
     hosts = {
         host.name: host
         for name, pool in intent.pools.items()
-        for host in _hosts(name, _checked(pool), clusters, intent, inventory, limits)
+        for host in _hosts(name, _checked(pool), clusters, intent, inventory)
     }
     for name, cluster in clusters.items():
         backup = resolve_backup(_checked(intent.clusters[name]).backup, cluster, hosts)
@@ -83,13 +78,13 @@ def resolve(intent: Intent, inventory: Inventory, owner: str, unencrypted: Unenc
         owner=intent.renamed.owner(owner.rpartition("/")[0]) if intent.renamed else owner,
         hosts=hosts,
         clusters={cluster.id: cluster for cluster in clusters.values()},
-        limits=limits,
+        limits=_checked(intent.limits),
         deadlines=_checked(intent.deadlines),
-        ready=resolve_ready(ready),
+        ready=resolve_ready(_checked(intent.ready)),
         docker=_checked(intent.docker),
         consul=intent.consul or (BUILT_IN if clusters else None),
         unmanaged={
-            name: dataclasses.replace(facts, **_stack_settings(facts, _intent(name, intent)))
+            name: dataclasses.replace(facts, **_stack_settings(facts, intent.host(name)))
             for name, facts in inventory.facts.items()
             if name not in hosts
         },
@@ -154,12 +149,7 @@ def _container_manager(model: ManagerModel, host: str) -> ContainerManagerSpec:
 
 
 def _hosts(
-    pool_name: str,
-    pool: PoolModel,
-    clusters: dict[str, ClusterSpec],
-    intent: Intent,
-    inventory: Inventory,
-    limits: Limits,
+    pool_name: str, pool: PoolModel, clusters: dict[str, ClusterSpec], intent: Intent, inventory: Inventory
 ) -> Iterator[HostSpec]:
     cluster = clusters[pool.cluster] if pool.cluster else None
     tuning = _checked({**PROFILES, **intent.tuning}[pool.tuning]) if pool.tuning else None
@@ -168,7 +158,7 @@ def _hosts(
         "purpose": purpose,
         "cluster": cluster.id if cluster else None,
         "pool": pool_name,
-        "max_unavailable": pool.max_unavailable or limits.max_unavailable,
+        "max_unavailable": pool.max_unavailable or _checked(intent.limits).max_unavailable,
         "pool_on_stuck": pool.on_stuck,
         "reboot": pool.reboot or "",
         "upgrade": pool.upgrade or "",
@@ -182,12 +172,12 @@ def _hosts(
         "features": intent.features | feature_values(intent.clusters.get(pool.cluster or "")) | feature_values(pool),
     }
     for name in pool.hosts:
-        facts, own = inventory.facts[name], _intent(name, intent)
+        facts, own = inventory.facts[name], intent.host(name)
         values = {
             **shared,
             **{field: getattr(facts, field) for field in _OF_FACTS},
             **_stack_settings(facts, own),
-            **{field: getattr(own, field) or getattr(pool, field) for field in _OF_EITHER},
+            **pool.chassis_of(own),
             "access": cluster.access_of(facts) if cluster else facts.access,
             "generation": max(pool.generation, own.generation),
             "is_manager": cluster is not None and name in cluster.managers,
@@ -211,10 +201,6 @@ def _stack_settings(facts: HostFacts, own: HostIntent) -> dict[str, Any]:
         "fence": own.fence or facts.fence,
         "on_stuck": own.on_stuck,
     }
-
-
-def _intent(host: str, intent: Intent) -> HostIntent:
-    return intent.hosts.get(host) or _NOTHING
 
 
 def _checked[T](value: T | None) -> T:

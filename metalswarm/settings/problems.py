@@ -161,10 +161,7 @@ class Problems:
             known = [self._edits[line] for line in lines if line in self._edits]
             # Other problems may be effects of these.
             rest = ". Then correct the other settings" if len(known) < len(self.lines) else ""
-            edits = ", ".join(known)
-            raise SettingsError(
-                [*lines, *more], next_step=edits + rest if edits else "correct these settings, then run again"
-            )
+            raise SettingsError([*lines, *more], next_step=", ".join(known) + rest if known else None)
 
     def _first_of_each_kind(self) -> tuple[list[str], list[str]]:
         """Return the first problems of each kind, and a line with the number of the others."""
@@ -199,8 +196,6 @@ class Problems:
             self.add(where, "is missing", "the address of the BMC, or none", file=file, edit=edit)
         elif kind == "missing":
             self.add(where, "is missing", file=file)
-        elif kind == "metalswarm":
-            self.add(where, detail["msg"], value=detail["input"], file=file)
         elif kind == "metalswarm_hidden":
             self.add(where, detail["msg"], file=file)
         elif kind in ("enum", "literal_error"):

@@ -2,21 +2,22 @@
 
 import ipaddress
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from pathlib import PurePosixPath
 from typing import Any
 
 from metalswarm.compose.checked import CheckedCluster, CheckedService, CheckedStack
 from metalswarm.compose.checking.conversion_checks import check_conversion
-from metalswarm.compose.checking.database_checks import check_one_server, check_shared_data
 from metalswarm.compose.checking.definition_checks import check_files, check_objects, check_service
-from metalswarm.compose.checking.following_checks import check_followers
 from metalswarm.compose.checking.label_checks import check_labels
-from metalswarm.compose.checking.log_checks import check_log_options
 from metalswarm.compose.checking.overlay_size import check_overlay_sizes
 from metalswarm.compose.consul import PREFIX_VARIABLE, lacks_access, unset_variables
 from metalswarm.compose.generated.proxy import is_traefik
 from metalswarm.compose.remarks import stack_note
+from metalswarm.compose.services.databases import database_of, runs_database
 from metalswarm.compose.services.min_replicas import check_minimum
+from metalswarm.compose.services.replicas import check_replicas
+from metalswarm.compose.services.volumes import Consumer, consumers_in, mounts_in
 from metalswarm.compose.source import Source
 from metalswarm.compose.syntax.constraints import facts_of
 from metalswarm.compose.syntax.names import HTTPS
@@ -24,15 +25,20 @@ from metalswarm.compose.syntax.objects import object_name
 from metalswarm.compose.translating.project_notes import PASSWORD, password_cure
 from metalswarm.model.constraints import Constraint
 from metalswarm.model.finding import Finding
-from metalswarm.model.labels import DOMAIN
+from metalswarm.model.labels import DOMAIN, SHARED, STAYS_WITH
+from metalswarm.model.volume import Mount
 from metalswarm.settings.checking.checks import ports_in_use
 from metalswarm.settings.checking.networks import overlays, parse_address
 from metalswarm.settings.models.features import feature_modules
 from metalswarm.settings.problems import Problems
-from metalswarm.settings.spec import Fleet, HostSpec, ManagerDriver
+from metalswarm.settings.spec import EngineRule, Fleet, HostSpec, ManagerDriver
 
 # A gateway and some tasks. In smaller networks, no task ever starts.
 _SMALLEST = 29
+# Source: moby, daemon/logger: local/local.go (LogOptKeys) and factory.go (builtInLogOpts). Newer engines have more.
+_OF_LOCAL = {"compress", "max-file", "max-size", "max-buffer-size", "mode"}
+_FOLLOWS_PATH = ("deploy", "labels", STAYS_WITH)
+_OPT_OUT = f'`{STAYS_WITH}: ""` in `deploy.labels` of a service that may run anywhere'
 
 
 def check_stacks(
@@ -60,10 +66,10 @@ def check_stacks(
     for service in services:
         check_service(service)
         check_conversion(service)
-        check_log_options(service, fleet)
+        _check_log_options(service, fleet)
         _check_consul(service)
         _check_passwords(service)
-        check_shared_data(service)
+        _check_shared_data(service)
         notes += check_minimum(service)
         if label := _awaited_label(service):
             text = f"{service.name} runs on no host until one gets the label {label}"
@@ -75,9 +81,9 @@ def check_stacks(
     taken = ports_in_use(driver, spec.swarm.data_path_port, hosts)
     _check_ports(services, {**taken, spec.swarm.port: "the Docker API"})
     _check_makers(stacks)
-    check_one_server(services)
+    _check_one_server(services)
     if not problems.lines:  # it needs valid values
-        check_followers(stacks, services)
+        _check_followers(stacks, services)
     _check_subnets(stacks, hosts, overlays(spec.swarm, {})["ingress"])
     _check_addresses(stacks, services)
     for feature in feature_modules("checks").values():
@@ -274,3 +280,111 @@ def _check_addresses(stacks: Sequence[CheckedStack], services: Sequence[CheckedS
             if subnets and min(subnet.prefixlen for subnet in subnets) <= _SMALLEST and needed[known] > free:
                 what = f"has {free} addresses for services and tasks, which need {needed[known]}"
                 stack.refuse(_subnet_path(stack, name), what, "a larger subnet", value=str(subnets[0]))
+
+
+def _check_log_options(service: CheckedService, fleet: Fleet) -> None:
+    """Refuse log options that the built-in log driver lacks. With them, no task would start."""
+    logging = service.settings.get("logging") or {}
+    options = sorted(key for key in logging.get("options") or () if key not in _OF_LOCAL and key[:6] != "cache-")
+    if options and not logging.get("driver") and any(_has_built_in_driver(fleet, host) for host in service.fitting):
+        what = f"has {', '.join(options)}, which the default log driver `local` refuses"
+        allowed = "`docker.daemon.log-driver: json-file` in the stack file, or `driver: json-file` for a new service"
+        service.refuse_update(("logging", "options"), what, allowed)
+
+
+def _has_built_in_driver(fleet: Fleet, name: str) -> bool:
+    host = fleet.hosts[name]
+    is_chosen = {"log-driver", "log-opts"} & {*fleet.docker.daemon, *host.daemon}
+    return host.engine is not EngineRule.KEEP and not is_chosen
+
+
+def _check_followers(stacks: Sequence[CheckedStack], services: Sequence[CheckedService]) -> None:
+    """Check that each followed volume gets a binding, on a host that takes all of its services."""
+    if not all(stack.normal for stack in stacks):
+        return
+    consumers = [consumer for stack in stacks for consumer in consumers_in(stack.name, stack.normal)]
+    pairs = list(zip(services, consumers, strict=True))
+    bound = {volume for consumer in consumers if consumer.is_bindable for volume in consumer.written}
+    for service, consumer in pairs:
+        if not consumer.follows:
+            check_replicas(service, consumer, bound)
+            continue
+        if consumer.obstacle:
+            service.refuse(
+                _FOLLOWS_PATH, f"has no effect on a {consumer.obstacle}", "no such label, or mode: replicated"
+            )
+        elif consumer.follows not in bound:
+            allowed = ", ".join(sorted(bound)) or "the name in Docker of a local volume that a service writes"
+            service.refuse(_FOLLOWS_PATH, "is no bound volume", allowed, value=consumer.follows)
+        else:
+            _check_room_with_volume(service, consumer)
+    for volume in sorted(bound & {consumer.follows for consumer in consumers}):
+        _check_common_host([service for service, user in pairs if volume in user.volumes and not user.obstacle])
+
+
+def _check_room_with_volume(service: CheckedService, consumer: Consumer) -> None:
+    limit = int((service.deploy.get("placement") or {}).get("max_replicas_per_node") or 0)
+    if consumer.ports:
+        limit = 1
+    if not limit:
+        return
+    why = f"a host takes {limit} of its tasks, and all stay with {consumer.follows}"
+    if service.tasks > limit:
+        service.refuse(("deploy", "replicas"), f"is too many: {why}", f"{limit}, or {_OPT_OUT}", value=service.tasks)
+    elif service.tasks == limit and service.declared.starts_first and not consumer.exclusive:
+        service.refuse(("deploy", "update_config", "order"), f"needs room for another task, but {why}", "stop-first")
+
+
+def _check_common_host(group: Sequence[CheckedService]) -> None:
+    # A service that fits no host at all has its own refusal.
+    constrained = [service for service in group if service.constraints and service.fitting]
+    if constrained and not frozenset.intersection(*(service.fitting for service in constrained)):
+        *others, last = constrained
+        what = f"match no host that also takes {', '.join(map(str, others))}, but these services stay together"
+        last.refuse(("deploy", "placement", "constraints"), what, f"constraints that one host meets, or {_OPT_OUT}")
+
+
+def _check_shared_data(service: CheckedService) -> None:
+    """Refuse the label that would let two servers of a known database write the same data."""
+    for mount in _data_mounts(service):
+        if mount.is_shared:
+            what = f"has the files of a database, which {SHARED} would let two servers write and destroy"
+            service.refuse_update(("volumes",), what, f"no such label on the volume {mount.source}", value=mount.target)
+
+
+def _check_one_server(services: Iterable[CheckedService]) -> None:
+    """Refuse replicas and services that would run side by side on the files of one database."""
+    first: dict[tuple[str, ...], CheckedService] = {}
+    for service in filter(_is_server, services):
+        for mount in (mount for mount in _data_mounts(service) if mount.source and "{{" not in mount.source):
+            harm = f"two servers would write the files in {mount.source}, and destroy them"
+            if service.replicas > 1 and service.labels.get(STAYS_WITH):
+                service.refuse_update(("deploy", "replicas"), f"is too many: {harm}", "1", value=service.replicas)
+            other = first.setdefault((mount.source, *_place_in(mount, service)), service)
+            if other is not service and mount.kind == "volume":
+                what = f"has the data of service {other.stack.name}_{other.name} too: {harm}"
+                service.refuse_update(("volumes",), what, "a volume of its own", value=mount.target)
+
+
+def _is_server(service: CheckedService) -> bool:
+    keeps_running = service.replicas > 0 and not service.declared.is_job
+    return keeps_running and runs_database(service.settings)
+
+
+def _own_directory(service: CheckedService) -> str:
+    return (service.settings.get("environment") or {}).get("PGDATA") or ""
+
+
+def _place_in(mount: Mount, service: CheckedService) -> tuple[str, ...]:
+    """Return what tells apart the directories of two servers in one volume."""
+    given = (volume for volume in service.settings["volumes"] if volume.get("target") == mount.target)
+    subpaths = (str((volume.get("volume") or {}).get("subpath") or "") for volume in given)
+    return _own_directory(service), *subpaths
+
+
+def _data_mounts(service: CheckedService) -> Iterator[Mount]:
+    own = _own_directory(service)
+    for mount in mounts_in(service.stack.name, service.stack.normal, service.settings):
+        has_data = database_of([mount.target]) or (own and PurePosixPath(own).is_relative_to(mount.target))
+        if has_data and not mount.read_only:
+            yield mount

@@ -10,7 +10,6 @@ from metalswarm.compose.checked import CheckedService, CheckedStack
 from metalswarm.compose.source import Fault
 from metalswarm.compose.syntax.document import entries
 from metalswarm.compose.syntax.variables import WITH_COMPOSE, substitute
-from metalswarm.settings.values.keys import Path
 
 # Source of these rules: swarmkit, manager/controlapi and api/validation.
 _NAME = re.compile(r"[a-zA-Z0-9](?:[-_]*[a-zA-Z0-9]+)*")
@@ -21,9 +20,6 @@ _CONTENT_KIB = {"secrets": 500, "configs": 1000}
 _IMAGE = re.compile(r"(?:[^/]*[.:A-Z][^/]*/|localhost/)?[a-z0-9][a-z0-9._/-]*(?::\w[\w.-]*)?(?:@\w+:[0-9a-f]+)?")
 # Source: moby, libnetwork/drivers. Their networks exist on one host.
 _LOCAL_DRIVERS = ("bridge", "host", "ipvlan", "macvlan", "none")
-
-_Fault = tuple[Path, str, str, Any]
-"""Path below the service, problem, allowed value and value."""
 
 
 def check_files(stack: CheckedStack) -> None:
@@ -103,8 +99,8 @@ def check_service(service: CheckedService) -> None:
             if name not in known:
                 allowed = ", ".join(sorted(known)) or f"a name in the file's own `{kind}`"
                 service.refuse((kind,), "is not defined in the file", allowed, value=name)
-    for path, what, allowed, value in (*_faults(service), *_repeated_targets(service)):
-        service.refuse(path, what, allowed, value=value)
+    for fault in (*_faults(service), *_repeated_targets(service)):
+        service.refuse(fault.path, fault.what, fault.allowed, value=fault.value)
 
 
 def _references(service: CheckedService, kind: str) -> Collection[str]:
@@ -114,39 +110,42 @@ def _references(service: CheckedService, kind: str) -> Collection[str]:
     return list(given) if kind == "networks" else [one.get("source", "") for one in given]
 
 
-def _faults(service: CheckedService) -> Iterator[_Fault]:
+def _faults(service: CheckedService) -> Iterator[Fault]:
     deploy, image = service.deploy, service.settings.get("image") or ""
     if wrong := _wrong_name(f"{service.stack.name}_{service.name}"):
-        yield (), *wrong, f"{service.stack.name}_{service.name}"
+        yield Fault((), *wrong, f"{service.stack.name}_{service.name}")
     if image and not _IMAGE.fullmatch(image):
-        yield ("image",), "is not an image", "a name in small letters, like registry.example.net/shop:4", image
+        yield Fault(("image",), "is not an image", "a name in small letters, like registry.example.net/shop:4", image)
     if service.mode.startswith("global") and "replicas" in deploy:
-        yield ("deploy", "replicas"), f"has no meaning in mode {service.mode}", "no replicas, or mode: replicated", ...
+        yield Fault(
+            ("deploy", "replicas"), f"has no meaning in mode {service.mode}", "no replicas, or mode: replicated"
+        )
     if service.declared.is_job and deploy.get("update_config"):
-        yield ("deploy", "update_config"), "has no meaning for a job", "no update_config", ...
+        yield Fault(("deploy", "update_config"), "has no meaning for a job", "no update_config")
     if deploy.get("endpoint_mode") == "dnsrr" and any(port.get("mode") != "host" for port in service.ports):
         what, allowed = "cannot be combined with ports in ingress mode", "vip, or ports with mode: host"
-        yield ("deploy", "endpoint_mode"), what, allowed, "dnsrr"
+        yield Fault(("deploy", "endpoint_mode"), what, allowed, "dnsrr")
     # Source: moby, daemon/cluster/executor/container: portBindings keeps the last one.
     direct = Counter(
         (port["target"], port.get("protocol") or "tcp") for port in service.ports if port.get("mode") == "host"
     )
     for target, _ in (port for port, times in direct.items() if times > 1):
         what = "is the target of two ports in host mode, and Docker would publish only one"
-        yield ("ports",), what, "one port in host mode for each target; the others in ingress mode", target
+        yield Fault(("ports",), what, "one port in host mode for each target; the others in ingress mode", target)
     for kind, amount in (deploy.get("resources") or {}).items():
         memory = int((amount or {}).get("memory") or _LEAST_MEMORY)
         if memory < _LEAST_MEMORY:
-            yield ("deploy", "resources", kind, "memory"), "is too little for Docker", "at least 4M", f"{memory} bytes"
+            path = ("deploy", "resources", kind, "memory")
+            yield Fault(path, "is too little for Docker", "at least 4M", f"{memory} bytes")
 
 
-def _repeated_targets(service: CheckedService) -> Iterator[_Fault]:
+def _repeated_targets(service: CheckedService) -> Iterator[Fault]:
     """Yield places in the container that two volumes or files have."""
     for kind in ("volumes", "secrets", "configs"):
         targets = [str(one.get("target") or one.get("source")) for one in service.settings.get(kind) or ()]
         for target, times in Counter(targets).items():
             if times > 1:
-                yield (kind,), "is the target of two", "one target for each", target
+                yield Fault((kind,), "is the target of two", "one target for each", target)
 
 
 def _wrong_name(name: str) -> tuple[str, str] | None:

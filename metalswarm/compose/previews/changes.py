@@ -15,6 +15,7 @@ from metalswarm.compose.services.routes import NETWORK
 from metalswarm.compose.services.schedules import describe_schedule
 from metalswarm.compose.services.trials import plan_trial
 from metalswarm.compose.syntax.names import WORKLOADS
+from metalswarm.model.entries import part
 from metalswarm.model.finding import Finding, Severity
 from metalswarm.model.labels import SCHEDULE_LABEL, STAYS_WITH
 from metalswarm.model.service import Service
@@ -172,10 +173,7 @@ class StacksUpdate:
     @cached_property
     def _unsettled(self) -> set[str]:
         """Services whose present tasks are not known, after a failure or a change by hand."""
-        return {*self.drifted, *(name for stack in self.unfinished for name in self._services_of(stack))}
-
-    def _services_of(self, stack: str) -> Collection[str]:
-        return self.now.get(stack, {}).get("services") or ()
+        return {*self.drifted, *(name for stack in self.unfinished for name in part(self.now, stack, "services"))}
 
     def _new_services(self) -> Iterator[Step]:
         services = self._new["services"]

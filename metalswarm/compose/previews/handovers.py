@@ -1,14 +1,12 @@
 """The lines of a preview about published ports that pass from one service to another."""
 
-from collections.abc import Iterator, Mapping
-from typing import Any
+from collections.abc import Iterator
 
 from metalswarm.actions import Step, Verb, named
+from metalswarm.compose.previews.changes import Plans
 
-_Plans = Mapping[str, Mapping[str, Any]]
 
-
-def describe_handovers(last: _Plans, now: _Plans) -> Iterator[Step]:
+def describe_handovers(last: Plans, now: Plans) -> Iterator[Step]:
     before, after = _publishers(last), _publishers(now)
     for port in sorted(before.keys() & after.keys()):
         givers, heirs = sorted(before[port] - after[port]), sorted(after[port] - before[port])
@@ -17,7 +15,7 @@ def describe_handovers(last: _Plans, now: _Plans) -> Iterator[Step]:
             yield Step(text, may=named(givers, Verb.UPDATE_SERVICE, Verb.OUTAGE))
 
 
-def _publishers(plans: _Plans) -> dict[str, set[str]]:
+def _publishers(plans: Plans) -> dict[str, set[str]]:
     """Return the services that publish each port. A plan writes a port as `80:8000/tcp in host mode`."""
     services: dict[str, set[str]] = {}
     for plan in plans.values():

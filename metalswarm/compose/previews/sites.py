@@ -2,16 +2,14 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.services.routes import service_labels, split_list
 from metalswarm.compose.services.stages import Dependencies
 from metalswarm.compose.services.volumes import consumers_in, exclusive_mounts, is_pin, mounts_in
 from metalswarm.model.labels import CERTIFICATES, SHARED
-
-if TYPE_CHECKING:
-    from metalswarm.compose.source import Source
+lazy from metalswarm.compose.source import Source
 
 _KEY = "sites"
 
@@ -42,7 +40,7 @@ class Site:
 
 def plan_sites(source: Source, normal: Mapping[str, Any]) -> dict[str, Any]:
     """Return the part of a stack's plan that :func:`sites_in` reads. No preview compares it with an earlier one."""
-    sites, needs = {}, Dependencies.of(source, normal).needs
+    sites, dependencies = {}, Dependencies.of(source, normal)
     for service, consumer in zip(
         (normal.get("services") or {}).values(), consumers_in(source.name, normal), strict=True
     ):
@@ -53,18 +51,10 @@ def plan_sites(source: Source, normal: Mapping[str, Any]) -> dict[str, Any]:
         label_helps = source.safe_updates and takes_label and not any(map(is_pin, consumer.written))
         sites[consumer.name] = {
             "domains": [source.masked(domain) for domain in domains],
-            "needs": sorted(_needed(consumer.name, needs)),
+            "needs": sorted(dependencies.needed_by([consumer.name])),
             "unshared": sorted({source.masked(mount.source) for mount in mounts if label_helps}),
         }
     return {_KEY: sites} if sites else {}
-
-
-def _needed(service: str, needs: Mapping[str, frozenset[str]]) -> set[str]:
-    needed: set[str] = set()
-    latest = {service}
-    while latest := {other for name in latest for other in needs[name]} - needed:
-        needed |= latest
-    return needed
 
 
 def sites_in(plans: Mapping[str, Mapping[str, Any]]) -> dict[str, Site]:

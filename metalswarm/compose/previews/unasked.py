@@ -4,7 +4,7 @@ They compare the plans in the state with the new plans, so they come before the 
 """
 
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.meaning import Implied, ReadAs
@@ -12,10 +12,7 @@ from metalswarm.compose.previews.changes import Plans
 from metalswarm.compose.previews.first_start import in_same_form
 from metalswarm.compose.services.routes import NETWORK
 from metalswarm.model.labels import STAYS_WITH
-
-if TYPE_CHECKING:
-    from metalswarm.compose.source import Source
-
+lazy from metalswarm.compose.source import Source
 
 _Plan = Mapping[str, Any]
 

@@ -15,11 +15,11 @@ from metalswarm.compose.source import read_file
 from metalswarm.compose.syntax.document import entries, read_document
 from metalswarm.compose.syntax.variables import substitute
 from metalswarm.compose.translating.translated import MOST_FILES
+from metalswarm.compose.translating.translated_mounts import PRIVATE_KEY
 from metalswarm.errors import SettingsError
 from metalswarm.paths import is_file
 from metalswarm.settings.reading.yaml_files import decode
 
-_PRIVATE_KEY = re.compile(rb"-----BEGIN [A-Z0-9 ]*PRIVATE KEY")
 _ASSIGNMENT = re.compile(r"""^\s*(?:export\s+)?(\w+)\s*[=:][ \t]*["']?(.*?)["']?(?:[ \t]+#.*)?\s*$""", re.MULTILINE)
 
 
@@ -103,7 +103,7 @@ def _mounted_files(path: Path) -> list[Path]:
 
 
 def _is_private_key(file: Path) -> bool:
-    return bool(_PRIVATE_KEY.search(_content(file)))
+    return bool(PRIVATE_KEY.search(_content(file)))
 
 
 def _content(file: Path) -> bytes:

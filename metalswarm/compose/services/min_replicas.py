@@ -1,19 +1,16 @@
 """The label with which a service keeps a number of healthy replicas: its rules, and the steps that keep it."""
 
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from metalswarm.actions import Step
 from metalswarm.compose.remarks import stack_warning
 from metalswarm.compose.services.volumes import UPDATE_KEYS, exclusive_mounts, mounts_in
-from metalswarm.compose.syntax.service import declared_services
+from metalswarm.compose.syntax.service import declared_services, health_check_of
 from metalswarm.model.finding import Finding
 from metalswarm.model.labels import MIN_REPLICAS
 from metalswarm.model.volume import Mount
-
-if TYPE_CHECKING:
-    from metalswarm.compose.checked import CheckedService
-
+lazy from metalswarm.compose.checked import CheckedService
 
 _PATH = ("deploy", "labels", MIN_REPLICAS)
 
@@ -65,8 +62,7 @@ def _check_order(service: CheckedService, key: str, mounts: list[Mount]) -> None
 
 def _check_health(service: CheckedService) -> None:
     """Require a check in the file, because nothing tells before the release whether the image has one."""
-    check = service.settings.get("healthcheck") or {}
-    if check.get("disable") or check.get("test") in (None, [], ["NONE"]):
+    if health_check_of(service.settings).get("test") in (None, []):
         what = f"is missing or disabled, so {MIN_REPLICAS} would count a replica that has not caught up"
         allowed = "a command that succeeds once the replica has all data; repeat the image's own check if it does that"
         service.refuse_update(("healthcheck", "test"), what, allowed)

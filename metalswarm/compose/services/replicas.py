@@ -1,13 +1,10 @@
 """The data of a service with several replicas. Its file has to say whether they share it, or each host has its own."""
 
 from collections.abc import Collection, Mapping
-from typing import TYPE_CHECKING
 
 from metalswarm.compose.services.volumes import SEVERAL_REPLICAS, Consumer, is_pin, pin_of
 from metalswarm.model.labels import DISPOSABLE, MIN_REPLICAS, PINNED, SHARED, STAYS_WITH
-
-if TYPE_CHECKING:
-    from metalswarm.compose.checked import CheckedService
+lazy from metalswarm.compose.checked import CheckedService
 
 
 def has_undecided_data(service: Consumer, labels: Mapping[str, str]) -> bool:

@@ -3,14 +3,11 @@
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from metalswarm.compose.services.traefik_labels import Definition, definitions_in, hosts_in
 from metalswarm.model.labels import CERTIFICATES, DOMAIN
-
-if TYPE_CHECKING:
-    from metalswarm.compose.source import Source
-
+lazy from metalswarm.compose.source import Source
 
 NETWORK = "zz-metalswarm-https"
 """Docker's DNS searches a task's networks by name. With this one last, `web` still means that of its own stack."""

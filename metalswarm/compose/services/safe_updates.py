@@ -1,16 +1,13 @@
 """Defaults with which a service's old version serves until the new one works, and finishes its requests."""
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from metalswarm.compose.services.routes import is_routed
 from metalswarm.compose.services.volumes import Consumer, consumers_in, exclusive_mounts, mounts_in
 from metalswarm.compose.syntax.objects import object_name, used_networks
-from metalswarm.compose.syntax.service import declared_service
-
-if TYPE_CHECKING:
-    from metalswarm.compose.source import Source
-
+from metalswarm.compose.syntax.service import declared_service, health_check_of
+lazy from metalswarm.compose.source import Source
 
 # A task that crashes in this time stops the update before it reaches the next task.
 _DELAY = "10s"
@@ -43,7 +40,7 @@ def _with_start_periods(stack: str, normal: _Settings) -> _Settings:
     """Give slow starts their time. A failed health check only informs in Compose, but ends the task in Swarm."""
     services = dict(normal.get("services") or {})
     for name, consumer in zip(list(services), consumers_in(stack, normal), strict=True):
-        if check := _health_check(services[name]):
+        if check := health_check_of(services[name]):
             period = _START_PERIOD_WITH_DATA if needs_long_start(services[name], consumer) else _START_PERIOD
             services[name] = {
                 **services[name],
@@ -54,7 +51,7 @@ def _with_start_periods(stack: str, normal: _Settings) -> _Settings:
 
 def needs_long_start(service: _Settings, consumer: Consumer) -> bool:
     """Return True if it gets the time for a database's recovery. A service with shared volumes counts as stateless."""
-    check = _health_check(service)
+    check = health_check_of(service)
     return bool(check and "start_period" not in check and (consumer.exclusive or consumer.other_data))
 
 
@@ -85,7 +82,7 @@ def with_safe_updates(stack: str, normal: _Settings) -> dict[str, Any]:
 def _delay(service: _Settings) -> str:
     deploy = service.get("deploy") or {}
     has_one_task = deploy.get("mode") != "global" and int(deploy.get("replicas", 1)) == 1
-    return _SHORT_DELAY if has_one_task or (is_routed(service) and _health_check(service).get("test")) else _DELAY
+    return _SHORT_DELAY if has_one_task or (is_routed(service) and health_check_of(service).get("test")) else _DELAY
 
 
 def _with_request_defaults(service: _Settings) -> _Settings:
@@ -94,17 +91,11 @@ def _with_request_defaults(service: _Settings) -> _Settings:
         return service
     if is_routed(service):
         service = {"stop_grace_period": _GRACE, **service}
-    check = _health_check(service)
+    check = health_check_of(service)
     # Not for a database, whose check may pass for a moment while its image still creates the data.
     if check.get("start_period", "0s") != "0s" and (is_routed(service) or declared.starts_first):
         service = {**service, "healthcheck": {"start_interval": _START_INTERVAL, **check}}
     return service
-
-
-def _health_check(service: _Settings) -> _Settings:
-    """Return nothing for a check that is turned off."""
-    check = service.get("healthcheck") or {}
-    return {} if check.get("disable") or check.get("test") == ["NONE"] else check
 
 
 def _has_exclusive_data(stack: str, normal: _Settings, service: _Settings, consumer: Consumer) -> bool:

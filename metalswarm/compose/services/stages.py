@@ -2,12 +2,10 @@
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from metalswarm.compose.syntax.service import declared_services
-
-if TYPE_CHECKING:
-    from metalswarm.compose.source import Source
+lazy from metalswarm.compose.source import Source
 
 
 @dataclass(frozen=True)
@@ -40,7 +38,7 @@ class Dependencies:
 
     @property
     def awaited_jobs(self) -> frozenset[str]:
-        return self.jobs & self._needed_by(self.needs)
+        return self.jobs & self.needed_by(self.needs)
 
     def stages(self, services: Collection[str], existing: Collection[str]) -> list[Stage]:
         """Sort the services of a release into stages. Without an awaited job, there is only one.
@@ -49,12 +47,12 @@ class Dependencies:
         """
         left = frozenset(services)
         # A job may need a new service without saying so, and Docker Compose would start that at once too.
-        new = {name for name in left - self.jobs if name not in existing and not self._needed_by([name]) & self.jobs}
+        new = {name for name in left - self.jobs if name not in existing and not self.needed_by([name]) & self.jobs}
         stages = []
         while jobs := self.awaited_jobs & left:
             # `docker stack` accepts jobs that wait for each other. They run together.
-            ready = frozenset(job for job in jobs if not self._needed_by([job]) & jobs) or jobs
-            needed = (self._needed_by(ready) & left) - ready
+            ready = frozenset(job for job in jobs if not self.needed_by([job]) & jobs) or jobs
+            needed = (self.needed_by(ready) & left) - ready
             if first := needed | (left & new):
                 stages.append(Stage(first, awaited=needed))
             stages.append(Stage(ready, awaited=ready))
@@ -63,9 +61,9 @@ class Dependencies:
 
     def self_sufficient(self, new: frozenset[str], others: frozenset[str]) -> frozenset[str]:
         """Return the new services that are no jobs, and that can start before the other services of their stage."""
-        return frozenset(name for name in new - self.jobs if not self._needed_by([name]) & (others | new & self.jobs))
+        return frozenset(name for name in new - self.jobs if not self.needed_by([name]) & (others | new & self.jobs))
 
-    def _needed_by(self, services: Collection[str]) -> frozenset[str]:
+    def needed_by(self, services: Collection[str]) -> frozenset[str]:
         """Return what these services depend on, directly or through others."""
         needed: set[str] = set()
         while services := {other for name in services for other in self.needs[name]} - needed:

@@ -9,12 +9,11 @@ from typing import Any
 import yaml
 
 from metalswarm.errors import SettingsError
-from metalswarm.settings.reading.yaml_files import RepeatedKeys, check_depth, explain
+from metalswarm.settings.reading.yaml_files import MOST_VALUES, RepeatedKeys, check_depth, explain
 
 # A backslash in the text is two, and begins no escape.
 _ESCAPES = re.compile(r"\\\\|\\u(?P<first>d[89ab]..)\\u(?P<second>d[c-f]..)")
 
-_MOST_VALUES = 500_000
 
 Place = tuple[int, int]
 """Positions in a file's text where a value begins and ends, with its quotes and anchor."""
@@ -124,9 +123,9 @@ def check_aliases(text: str) -> None:
         size = sum(map(size_of, yaml.compose_all(text, yaml.CSafeLoader)))
     except yaml.YAMLError as error:
         raise explain(text, error) from None
-    if size > _MOST_VALUES:
+    if size > MOST_VALUES:
         what = "has an alias within itself, or aliases that stand for too many values"
-        raise SettingsError([f"{what}; allowed: {_MOST_VALUES} values"])
+        raise SettingsError([f"{what}; allowed: {MOST_VALUES} values"])
 
 
 def write_document(value: Any) -> str:

@@ -45,6 +45,12 @@ class ServiceSettings:
         return declared_service("", self.settings)
 
 
+def health_check_of(settings: Entry) -> Entry:
+    """Return the health check of a service; nothing for one that is turned off."""
+    check = part(settings, "healthcheck")
+    return {} if check.get("disable") or check.get("test") == ["NONE"] else check
+
+
 def declared_services(stack: str, normal: Entry) -> list[Service]:
     """Return the services of a Docker stack, from the result of `docker stack config`."""
     return [declared_service(f"{stack}_{key}", settings, stack) for key, settings in part(normal, "services").items()]

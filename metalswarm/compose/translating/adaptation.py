@@ -8,19 +8,21 @@ from typing import Any
 
 from metalswarm.compose.source import Source
 from metalswarm.compose.syntax.document import entries, texts
+from metalswarm.compose.syntax.service import health_check_of
 from metalswarm.compose.translating.translated import Service, Translated
-from metalswarm.compose.translating.translated_health import adapt_health_check
 from metalswarm.compose.translating.translated_mounts import name_anonymous_volumes
 from metalswarm.compose.translating.translated_placement import place_services
 
 _NAMED_VOLUME = re.compile(r"\w[\w.-]*:/.*")
+# The name alone is not enough: in `pg_isready -U postgres`, it is a user.
+_BEFORE_HOST = r"(?://|@|/dev/tcp/|\s-[hH]\s*|\bhost(?:name)?[=\s]|\b(?:curl|nc|nslookup|ping|wget)\s(?:[^|;&]*\s)?)"
 
 
 def adapt_services(result: Translated, services: Sequence[Service], *, one_host: bool = False) -> None:
     """Adapt all services of a stack. A new rule must show in :func:`adaptable_parts`."""
     for service in services:
         name_anonymous_volumes(service)
-        adapt_health_check(service)
+        _adapt_health_check(service)
     place_services(result, services, one_host=one_host)
 
 
@@ -64,3 +66,37 @@ def _has_adaptable_check(name: str, service: Mapping[str, Any]) -> bool:
         return False
     names = (name, "$", *texts(service.get("networks")))
     return "start_period" not in check or any(word in text for text in texts(check.get("test")) for word in names)
+
+
+def _adapt_health_check(service: Service) -> None:
+    """Let a service become healthy in Swarm if it does in Compose. In Swarm, the check decides whether a task lives."""
+    if health_check_of(service.settings):
+        for name in _own_names_in_check(service):
+            _resolve_locally(service, name)
+
+
+def _own_names_in_check(service: Service) -> Iterator[str]:
+    """Yield the service's names that its check connects to, and that only Swarm's DNS knows."""
+    variables = service.settings.get("environment", {})
+    command = " ".join(service.settings["healthcheck"].get("test", ()))
+    command = re.sub(r"\$\{?(\w+)\}?", lambda variable: variables.get(variable[1]) or "", command)
+    aliases = [
+        alias for options in service.settings.get("networks", {}).values() if options for alias in options["aliases"]
+    ]
+    local = {
+        service.settings.get("hostname"),
+        *(entry.partition(":")[0] for entry in service.settings.get("extra_hosts", ())),
+    }
+    for name in sorted({service.name, *aliases} - local):
+        host = re.escape(name)
+        if re.search(rf"""{_BEFORE_HOST}["']?{host}(?![\w.-]|(?::[^\s/]*)?@)|(?<![\w./-]){host}:\d""", command):
+            yield name
+
+
+def _resolve_locally(service: Service, name: str) -> None:
+    """Have Docker write a name into the container's /etc/hosts."""
+    # Replicas may tell each other apart by their host names.
+    if "hostname" in service.settings or service.replicas > 1 or service.is_per_node:
+        service.add("extra_hosts", f"{name}:127.0.0.1")
+    else:
+        service.settings["hostname"] = name

@@ -34,7 +34,7 @@ def find_sharing(services: Sequence[Service]) -> list[Sharing]:
 def watches_containers(service: Service) -> bool:
     """Return True if a service asks its host's Docker Engine, and is not configured for a swarm."""
     has_socket = any(mount.source in _DOCKER_SOCKETS for mount in service.mounts)
-    options = json.dumps([service.keys.get("command"), service.keys.get("environment")])
+    options = json.dumps([service.settings.get("command"), service.settings.get("environment")])
     return has_socket and not re.search(r"(?<![a-z])swarm", options, re.IGNORECASE)
 
 
@@ -113,6 +113,6 @@ def _shared_engine(services: Sequence[Service]) -> Iterator[Sharing]:
 
 
 def _asks_to_be_found(service: Service) -> bool:
-    has_labels = any(not label.startswith("metalswarm.") for label in service.keys.get("labels", ()))
+    has_labels = any(not label.startswith("metalswarm.") for label in service.settings.get("labels", ()))
     # nginx-proxy reads this variable instead of a label.
-    return has_labels or "VIRTUAL_HOST" in service.keys.get("environment", ())
+    return has_labels or "VIRTUAL_HOST" in service.settings.get("environment", ())

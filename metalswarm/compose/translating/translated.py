@@ -98,12 +98,8 @@ class Service(ServiceSettings):
     settings: dict[str, Any] = field(default_factory=dict, repr=False)
 
     @property
-    def keys(self) -> dict[str, Any]:
-        return self.settings
-
-    @property
     def mounts(self) -> list[Mount]:
-        return mounts_in(self.stack.stack, self.stack.document, self.keys)
+        return mounts_in(self.stack.stack, self.stack.document, self.settings)
 
     @property
     def consumer(self) -> Consumer:
@@ -128,13 +124,13 @@ class Service(ServiceSettings):
 
     def at(self, *path: str) -> dict[str, Any]:
         """Return a map of its settings for Swarm; a missing one is added."""
-        found = self.keys
+        found = self.settings
         for key in path:
             found = found.setdefault(key, {})
         return found
 
     def add(self, key: str, entry: Any) -> None:
-        self.keys.setdefault(key, []).append(entry)
+        self.settings.setdefault(key, []).append(entry)
 
     def refuse(self, key: str, what: str, allowed: str, value: Any = ...) -> None:
         self.stack.refuse(("services", self.name, *key.split(".")), what, allowed, value)

@@ -44,7 +44,7 @@ def find_job(service: Service) -> None:
         return
     serves = "service_healthy" in awaited or _takes_requests(read)
     ends = _COMPLETED in awaited or (not serves and not awaited and _looks_like_job(service))
-    deploy = service.keys.get("deploy", {})
+    deploy = service.settings.get("deploy", {})
     if _COMPLETED in awaited and deploy.get("mode") in ("replicated", "global"):
         what = "makes Swarm start it again and again, and no service would wait for its end"
         service.refuse("deploy.mode", what, "replicated-job, or another `condition` in `depends_on`", deploy["mode"])
@@ -70,7 +70,7 @@ def _make_job(service: Service, *, is_awaited: bool) -> None:
         return
     deploy = service.at("deploy")
     deploy["mode"], how = "replicated-job", "runs once per deployment"
-    if "restart_policy" not in deploy and "restart" not in service.keys:
+    if "restart_policy" not in deploy and "restart" not in service.settings:
         # Only an awaited job starts after the services that it needs. For another job, they may not be ready.
         if service.read.get("depends_on") and not (is_awaited and _restarts(service.read) == "none"):
             deploy["restart_policy"] = {"condition": "on-failure", "delay": _DELAY, "max_attempts": _ATTEMPTS}

@@ -20,7 +20,7 @@ _PERMISSIVE_OPTIONS = (
     ("recursive", "writable"),
 )
 _SIZE = re.compile(r"size=(\d+)([kmg]?)", re.IGNORECASE)
-_PRIVATE_KEY = re.compile(rb"-----BEGIN [A-Z0-9 ]*PRIVATE KEY")
+PRIVATE_KEY = re.compile(rb"-----BEGIN [A-Z0-9 ]*PRIVATE KEY")
 
 
 def is_local(mount: Mapping[str, Any]) -> bool:
@@ -62,7 +62,7 @@ def _refuse_option(service: Service, key: str, option: str, target: str) -> None
 
 def name_anonymous_volumes(service: Service) -> None:
     """Compose hands an anonymous volume on to the next container. In Swarm, only a named one outlasts its task."""
-    for mount in service.keys.get("volumes", ()):
+    for mount in service.settings.get("volumes", ()):
         if mount["type"] != "volume" or "source" in mount or mount.get("read_only"):
             continue
         # Other replicas are refused later.
@@ -93,7 +93,7 @@ def _local(service: Service, mount: Mapping[str, Any], local: Local) -> None:
 
 def _attach(service: Service, path: str, target: str, file: LocalFile) -> str:
     """Mount a file of this machine. Return `config`, or `secret` for a private key."""
-    stack, is_key = service.stack, _PRIVATE_KEY.search(file.content)
+    stack, is_key = service.stack, PRIVATE_KEY.search(file.content)
     kind = "secret" if is_key else "config"
     # The permissions differ between clones, so they must not change the document.
     if is_key or file.is_private:

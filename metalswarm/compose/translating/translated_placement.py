@@ -86,7 +86,7 @@ def _named_host(service: Service) -> str:
 
 def _is_spread(service: Service) -> bool:
     """Return True if the file asks for replicas on several hosts."""
-    placement = service.keys.get("deploy", {}).get("placement", {})
+    placement = service.settings.get("deploy", {}).get("placement", {})
     wishes = (placement.get("max_replicas_per_node"), placement.get("preferences"), service.consumer.ports)
     return service.replicas > 1 and any(wishes)
 
@@ -130,6 +130,6 @@ def _leading_volume(members: Sequence[Service]) -> str:
 def _add_anchor(members: Sequence[Service]) -> str:
     """Give a group without data an empty volume to follow, and return its name in Docker."""
     # The writer of a volume is updated stop-first, which clients notice least in a service without ports.
-    holder = min(members, key=lambda service: (bool(service.keys.get("ports")), service.name))
+    holder = min(members, key=lambda service: (bool(service.settings.get("ports")), service.name))
     holder.add("volumes", {"type": "volume", "source": holder.new_volume("anchor"), "target": _ANCHOR})
     return holder.mounts[-1].source

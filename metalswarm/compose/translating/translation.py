@@ -59,7 +59,7 @@ def translate(
     """
     result = Translated(stack, read, local)
     services = [Service(result, name, keys) for name, keys in sorted((read.get("services") or {}).items())]
-    result.document["services"] = {service.name: service.keys for service in services}
+    result.document["services"] = {service.name: service.settings for service in services}
     if not services:
         result.refuse(("services",), "has no active service", "COMPOSE_PROFILES in `environment` of the stack")
     for service in services:
@@ -95,14 +95,14 @@ def _service(service: Service) -> None:
             service.refuse(key, "has no equivalent in Swarm", "a service without it")
     _aliases(service)
     find_job(service)
-    deploy = service.keys.get("deploy", {})
+    deploy = service.settings.get("deploy", {})
     if is_job_mode(deploy.get("mode", "")):
         # A job often inherits this key from the application's anchor, and Swarm refuses it.
         deploy.pop("update_config", None)
 
 
 def _same(service: Service, key: str, value: Any) -> None:
-    service.keys[key] = value
+    service.settings[key] = value
 
 
 def _needless(service: Service, key: str, value: Any) -> None:
@@ -127,7 +127,7 @@ def _restriction(service: Service, key: str, value: Any) -> None:
 
 def _build(service: Service, key: str, value: Any) -> None:
     """Without `image`, use the name that `docker compose build` gives."""
-    service.keys.setdefault("image", f"{service.stack.stack.lower()}-{service.name}")
+    service.settings.setdefault("image", f"{service.stack.stack.lower()}-{service.name}")
 
 
 def _deploy(service: Service, key: str, deploy: dict[str, Any]) -> None:
@@ -166,15 +166,15 @@ def _platform(service: Service, key: str, platform: str) -> None:
 def _restart(service: Service, key: str, restart: str) -> None:
     """Keep `on-failure`, which Docker translates itself, and typos for a later check. Swarm's default is `always`."""
     if restart and restart not in RESTART_CONDITIONS:
-        service.keys[key] = restart
+        service.settings[key] = restart
 
 
 def _entrypoint(service: Service, key: str, entrypoint: list[str]) -> None:
     """Swarm takes an empty entrypoint for that of the image, so the command replaces it."""
     if any(entrypoint):
-        service.keys[key] = entrypoint
-    elif service.keys.get("command"):
-        service.keys[key] = service.keys.pop("command")
+        service.settings[key] = entrypoint
+    elif service.settings.get("command"):
+        service.settings[key] = service.settings.pop("command")
     else:
         service.refuse(key, "is empty, and Swarm would run the image's entrypoint", "a `command` too")
 
@@ -185,19 +185,19 @@ def is_literal_template(value: str) -> bool:
 
 
 def _environment(service: Service, key: str, variables: Mapping[str, str | None]) -> None:
-    service.keys[key] = {
+    service.settings[key] = {
         name: value.replace("{{", '{{"{{"}}') if value and is_literal_template(value) else value
         for name, value in variables.items()
     }
 
 
 def _extra_hosts(service: Service, key: str, hosts: Sequence[str]) -> None:
-    service.keys[key] = sorted(host.replace("=", ":", 1) for host in hosts)
+    service.settings[key] = sorted(host.replace("=", ":", 1) for host in hosts)
 
 
 def _ulimits(service: Service, key: str, limits: Mapping[str, Any]) -> None:
     """Compose leaves out a limit of 0."""
-    service.keys[key] = {
+    service.settings[key] = {
         name: {"soft": 0, "hard": 0, **limit} if isinstance(limit, dict) else limit for name, limit in limits.items()
     }
 
@@ -225,10 +225,10 @@ def _ports(service: Service, key: str, ports: Sequence[Mapping[str, Any]]) -> No
             service.refuse(key, what, "no address, or 127.0.0.1 for no published port", str(address))
         elif not published.isdigit():
             service.refuse(key, f"is a range for port {port['target']}", "one published port", published)
-        elif (entry := entry | ({"published": int(published)} if int(published) else {})) not in service.keys.get(
-            key, ()
-        ):
-            service.add(key, entry)
+        else:
+            entry |= {"published": int(published)} if int(published) else {}
+            if entry not in service.settings.get(key, ()):
+                service.add(key, entry)
 
 
 def _networks(service: Service, key: str, networks: Mapping[str, Any]) -> None:
@@ -244,11 +244,11 @@ def _networks(service: Service, key: str, networks: Mapping[str, Any]) -> None:
 
 def _network_mode(service: Service, key: str, mode: str) -> None:
     if mode == _HOST:
-        service.keys["networks"] = {_HOST: None}
+        service.settings["networks"] = {_HOST: None}
         service.stack.section("networks")[_HOST] = {"external": True, "name": _HOST}
         service.note(f"{service.name} uses the network of whichever host runs it; `deploy.placement` selects one")
     elif mode in ("bridge", "default"):
-        service.keys["networks"] = {"default": {"aliases": []}}
+        service.settings["networks"] = {"default": {"aliases": []}}
     else:
         service.refuse(key, "has no equivalent in Swarm", "host, bridge, or `networks`", mode)
 
@@ -259,7 +259,7 @@ def _aliases(service: Service) -> None:
     linked = [alias for name, _, alias in (link.partition(":") for link in links) if name == service.name]
     names = (service.read.get("container_name"), service.read.get("hostname"), *linked)
     wanted = [name for name in names if name and name != service.name and "{{" not in name]
-    networks = service.keys.get("networks", {})
+    networks = service.settings.get("networks", {})
     for name, options in networks.items():
         if options is not None:
             aliases = list(dict.fromkeys([*options["aliases"], *wanted]))

@@ -4,28 +4,24 @@ import ipaddress
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path as Folder
-from typing import TYPE_CHECKING
 
 import yaml
 
 from metalswarm.settings.access import Access, BmcProtocol
 from metalswarm.settings.checking.answers import check_answers, check_cloud_config
 from metalswarm.settings.checking.layout_checks import check_layout, resolve_storage
-from metalswarm.settings.checking.media_checks import check_media_host, check_media_service
 from metalswarm.settings.models.boot_model import SYSTEMS, BootModel, SystemModel
+from metalswarm.settings.models.hardware_model import DiskModel
+from metalswarm.settings.models.stack_model import HostIntent, PoolModel
 from metalswarm.settings.problems import Problems, spell
+from metalswarm.settings.reading.inventory import Inventory
+from metalswarm.settings.reading.parse import Intent
 from metalswarm.settings.reading.yaml_files import CloudConfigLoader, read_yaml
 from metalswarm.settings.sections.installation import BootMethod, BootSpec, Dhcp, InstallSpec, System
+from metalswarm.settings.sections.layout import Bond
 from metalswarm.settings.sections.requirements import DiskSpec
-from metalswarm.settings.spec import HostFacts, PowerState, Purpose
+from metalswarm.settings.spec import FirmwareMode, HostFacts, OnLeave, PowerState, Purpose
 from metalswarm.settings.values.keys import Path
-
-if TYPE_CHECKING:
-    from metalswarm.settings.models.hardware_model import DiskModel
-    from metalswarm.settings.models.stack_model import HostIntent, PoolModel
-    from metalswarm.settings.reading.inventory import Inventory
-    from metalswarm.settings.reading.parse import Intent
-
 
 _HERE = "here"
 _WITH_ENGINE = (Purpose.SWARM, Purpose.DOCKER)
@@ -73,10 +69,7 @@ def _read_answers(system: SystemModel, path: Path, root: Folder, problems: Probl
 
 def resolve_boot(boot: BootModel, inventory: Inventory) -> BootSpec:
     """Return a boot service of checked settings."""
-    access = None
-    if boot.host != _HERE:
-        access = _login(boot.host, inventory)
-        assert access is not None
+    access = None if boot.host == _HERE else _login(boot.host, inventory)
     media_url = (boot.media_url or "").rstrip("/")
     return BootSpec(
         boot.interface,
@@ -90,13 +83,12 @@ def resolve_boot(boot: BootModel, inventory: Inventory) -> BootSpec:
     )
 
 
-def _login(host: str, inventory: Inventory) -> Access | None:
+def _login(host: str, inventory: Inventory) -> Access:
     """Return the login of a jump host or another host of the inventory."""
     if host in inventory.facts:
         return inventory.facts[host].access
     jump = inventory.jumps.get(host)
-    if jump is None:
-        return None
+    assert jump is not None
     return Access(host, jump.address, jump.port, jump.user, jump.key, jump.user != "root", jump.host_key)
 
 
@@ -129,7 +121,7 @@ def check_boot(intent: Intent, inventory: Inventory, problems: Problems) -> None
         if boot:
             _check_service(path, boot, inventory, problems)
             _check_method(path, boot, problems)
-            check_media_service(path, boot, earlier, problems)
+            _check_media_service(path, boot, earlier, problems)
             _check_others(path, boot, earlier, problems)
             earlier[path] = boot
     for name, pool in intent.pools.items():
@@ -169,12 +161,8 @@ def _takes_the_rest(boot: BootModel) -> bool:
     return boot.method is BootMethod.SSH and boot.subnet is None
 
 
-def is_installed_over_ssh(access: Access, intent: Intent) -> bool:
-    """Return True if the host's boot service has `method: ssh`."""
-    return _method_of(access, intent) is BootMethod.SSH
-
-
-def _method_of(access: Access, intent: Intent) -> BootMethod | None:
+def boot_method_of(access: Access, intent: Intent) -> BootMethod | None:
+    """Return the method of a host's boot service; None without one."""
     services = sorted(filter(None, intent.boot.values()), key=lambda boot: boot.subnet is None)
     own = next((boot for boot in services if boot.subnet is None or _is_in(access.own_address, boot.subnet)), None)
     return own.method if own else None
@@ -201,9 +189,8 @@ def _check_others(path: Path, boot: BootModel, earlier: Mapping[Path, BootModel]
 
 
 def _check_pool(path: Path, pool: PoolModel, intent: Intent, inventory: Inventory, problems: Problems) -> None:
-    overrides = {host: own for host in pool.hosts if (own := intent.hosts.get(host))}
-    disks: dict[Path, DiskModel] = {("hosts", host): own.disk for host, own in overrides.items() if own.disk}
-    to_install = _hosts_to_install(pool, overrides)
+    disks: dict[Path, DiskModel] = {("hosts", host): disk for host in pool.hosts if (disk := intent.host(host).disk)}
+    to_install = {host for host in pool.hosts if pool.generation or intent.host(host).generation}
     if pool.system is None:
         _refuse_install_keys(path, pool, disks, problems)
         if to_install and any(intent.boot.values()):
@@ -217,12 +204,6 @@ def _check_pool(path: Path, pool: PoolModel, intent: Intent, inventory: Inventor
     for at, host in enumerate(pool.hosts):
         if host in to_install and host in inventory.facts:
             _check_installable((*path, "hosts", at), inventory.facts[host], pool, intent, problems)
-
-
-def _hosts_to_install(pool: PoolModel, overrides: Mapping[str, HostIntent]) -> set[str]:
-    if pool.generation:
-        return set(pool.hosts)
-    return {host for host, own in overrides.items() if own.generation}
 
 
 def _refuse_install_keys(path: Path, pool: PoolModel, disks: Mapping[Path, DiskModel], problems: Problems) -> None:
@@ -265,11 +246,11 @@ def _check_installable(where: Path, facts: HostFacts, pool: PoolModel, intent: I
     host, services = facts.name, [boot for boot in intent.boot.values() if boot]
     if any(boot.host == host for boot in services):
         problems.add(where, "runs the boot service and cannot install itself", "generation: 0", value=host)
-    if is_installed_over_ssh(facts.access, intent):
+    if (method := boot_method_of(facts.access, intent)) is BootMethod.SSH:
         _check_over_ssh(where, host, pool, intent, problems)
         return
-    if _method_of(facts.access, intent) is BootMethod.MEDIA:
-        check_media_host(where, facts, pool, intent, problems)
+    if method is BootMethod.MEDIA:
+        _check_media_host(where, facts, pool, intent, problems)
     elif not facts.macs and facts.bmc and facts.bmc.protocol is BmcProtocol.REDFISH:
         what = "has no `macs` in the inventory, and Redfish cannot identify it in another way"
         problems.add(where, what, "the MAC of the card that boots", value=host)
@@ -300,3 +281,44 @@ def _check_release(path: Path, pool: PoolModel, intent: Intent, problems: Proble
 
 def _is_in(address: str, subnet: str) -> bool:
     return ipaddress.ip_address(address) in ipaddress.ip_network(subnet)
+
+
+def _check_media_service(path: Path, boot: BootModel, earlier: Mapping[Path, BootModel], problems: Problems) -> None:
+    """Add the problems of a boot service, also with those before it in the list."""
+    if boot.method is BootMethod.MEDIA and boot.subnet is None:
+        problems.add((*path, "subnet"), "is missing, and method: media needs it", "the network of the servers")
+    url, at = boot.media_url, (*path, "media_url")
+    if url is None:
+        return
+    if boot.method is not BootMethod.MEDIA:
+        problems.add(at, f"has no effect with method: {boot.method}", "only with method: media")
+    elif set(url) & set("?=#@"):
+        problems.add(at, "has a query or a login, which some BMCs refuse", "a URL like http://10.9.1.2:8067")
+    elif same := [other for other, theirs in earlier.items() if theirs.media_url == url]:
+        problems.add(at, f"is the URL of {spell(same[0])}", "another port or address", value=url)
+
+
+def _check_media_host(where: Path, facts: HostFacts, pool: PoolModel, intent: Intent, problems: Problems) -> None:
+    """Add the problems of a host that is installed from a virtual CD."""
+
+    def add(what: str, allowed: str) -> None:
+        problems.add(where, f"is installed from a virtual CD, which {what}", allowed, value=facts.name)
+
+    system = intent.systems.get(pool.system or "")
+    if facts.bmc and facts.bmc.protocol is BmcProtocol.IPMI:
+        add("needs Redfish", "`bmc.protocol: redfish` or `auto` in the inventory")
+    if not facts.macs:
+        add("needs `macs` in the inventory", "its cards' MACs, from `metalswarm discover` or by hand")
+    if pool.chassis_of(intent.host(facts.name))["boot_mode"] is FirmwareMode.LEGACY:
+        add("needs UEFI", "boot_mode: uefi")
+    if (key := _needed_by_switch(pool)) and OnLeave.REINSTALL in (pool.on_leave, pool.on_destroy):
+        add(f"lacks `network.{key}` when the host leaves", "`keep` or `off` for `on_leave` and `on_destroy`")
+    if system and system.installer:
+        add(f"cannot run the installer of {pool.system}", "a `system` with a disk image")
+
+
+def _needed_by_switch(pool: PoolModel) -> str:
+    """Return the key of `network` without which the switch may drop a host's packets; empty for none."""
+    if pool.network is None:
+        return ""
+    return "vlan" if pool.network.vlan else "bond" if pool.network.bond is Bond.LACP else ""

@@ -1,19 +1,21 @@
 """Checks between the parts of the settings: hosts and pools, pools and clusters, ports and networks."""
 
 import ipaddress
+import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 
-from metalswarm.settings.checking.boot import check_boot, is_installed_over_ssh
+from metalswarm.settings.checking.boot import boot_method_of, check_boot
 from metalswarm.settings.checking.daemon import check_daemon
-from metalswarm.settings.checking.workloads_checks import check_workloads
 from metalswarm.settings.models.hooks import HookModel
-from metalswarm.settings.models.stack_model import OVERRIDES, ClusterModel, HostIntent, PoolModel
+from metalswarm.settings.models.stack_model import OVERRIDES, ClusterModel, PoolModel
 from metalswarm.settings.models.tuning import HOOK as TUNING
 from metalswarm.settings.models.tuning import PROFILES
+from metalswarm.settings.models.workloads_model import WorkloadsModel
 from metalswarm.settings.problems import REMOVE, Problems
 from metalswarm.settings.reading.inventory import Inventory
 from metalswarm.settings.reading.parse import Intent
+from metalswarm.settings.sections.installation import BootMethod
 from metalswarm.settings.spec import (
     Availability,
     EngineRule,
@@ -26,57 +28,7 @@ from metalswarm.settings.spec import (
     PowerState,
     Purpose,
 )
-from metalswarm.settings.values.keys import Path, is_given
-
-
-def check_kept(name: str, pool: PoolModel, purpose: Purpose | None, intent: Intent, problems: Problems) -> None:
-    """Check `engine: keep`, which needs an existing engine. A reinstalled host has none."""
-    if pool.engine is not EngineRule.KEEP:
-        return
-    path: Path = ("pools", name, "engine")
-    if purpose is not None and not purpose.has_docker:
-        problems.add(path, f"has no effect for purpose {purpose}", "purpose docker or swarm", value="keep", edit=REMOVE)
-    own = [intent.hosts.get(host) for host in pool.hosts]
-    if pool.generation or any(spec and spec.generation for spec in own):
-        problems.add(
-            path,
-            "does not work with a generation, because a reinstalled host has no engine to keep",
-            "generation 0 for every host of the pool, or engine: managed",
-            value="keep",
-        )
-
-
-def check_availability(name: str, pool: PoolModel, purpose: Purpose | None, problems: Problems) -> None:
-    """Check that only swarm pools have an availability."""
-    if pool.availability is not Availability.ACTIVE and purpose not in (Purpose.SWARM, None):
-        problems.add(
-            ("pools", name, "availability"),
-            f"applies to swarm nodes and has no effect for purpose {purpose}",
-            "purpose swarm",
-            value=pool.availability.value,
-            edit=REMOVE,
-        )
-
-
-def chassis_settings(pool: PoolModel, host: HostIntent | None) -> list[str]:
-    """List the settings of a host that need a BMC. Settings of the host replace those of its pool."""
-    restore, device = _restore(pool, host), (host and host.boot_device) or pool.boot_device
-    mode = (host and host.boot_mode) or pool.boot_mode
-    return [
-        *([f"power_restore: {restore}"] if restore else []),
-        *([f"boot_device: {device}"] if device is not LastingBoot.DEFAULT else []),
-        *([f"boot_mode: {mode}"] if mode else []),
-    ]
-
-
-def restores_on(pool: PoolModel, host: HostIntent | None) -> bool:
-    """Return True if the host starts whenever mains power returns."""
-    return _restore(pool, host) is PowerRestore.ON
-
-
-def _restore(pool: PoolModel, host: HostIntent | None) -> PowerRestore | None:
-    return (host and host.power_restore) or pool.power_restore
-
+from metalswarm.settings.values.keys import Path, is_given, texts_in
 
 _VOTERS = (1, 3, 5, 7)
 
@@ -98,6 +50,7 @@ _TAKEN_BY_DRIVER = {
     ManagerDriver.STACKENGINE: {8000: "StackEngine", 8001: "StackEngine", 8002: "StackEngine", 8443: "StackEngine"},
     ManagerDriver.PORTAINER: {9443: "Portainer"},
 }
+_OTHER_WAY = "or a Compose file in `stacks`"
 
 
 def check(intent: Intent, inventory: Inventory, problems: Problems) -> None:
@@ -110,17 +63,16 @@ def check(intent: Intent, inventory: Inventory, problems: Problems) -> None:
     _check_hooks(intent, problems)
     check_boot(intent, inventory, problems)
     pool_of: dict[str, str] = {}
-    for name, pool in intent.pools.items():
-        if pool:
-            _check_pool(name, pool, intent, problems)
-            check_kept(name, pool, purpose_of(pool), intent, problems)
-            check_availability(name, pool, purpose_of(pool), problems)
-            _check_pool_hosts(name, pool, pool_of, intent, inventory, problems)
-    ids: dict[str, str] = {}
     pools_of: defaultdict[str | None, dict[str, PoolModel]] = defaultdict(dict)
     for name, pool in intent.pools.items():
         if pool:
+            _check_pool(name, pool, intent, problems)
+            _check_kept(("pools", name, "engine"), pool, intent, problems)
+            if pool.availability is not Availability.ACTIVE:
+                _refuse_outside_swarm(("pools", name, "availability"), pool, problems, pool.availability.value)
+            _check_pool_hosts(name, pool, pool_of, intent, inventory, problems)
             pools_of[pool.cluster][name] = pool
+    ids: dict[str, str] = {}
     unsure = any(pool is None for pool in intent.pools.values())
     for name, cluster in intent.clusters.items():
         if cluster:
@@ -136,12 +88,12 @@ def purpose_of(pool: PoolModel) -> Purpose | None:
 
 
 def _check_evict(name: str, intent: Intent, inventory: Inventory, problems: Problems) -> None:
-    own, facts = intent.hosts[name], inventory.facts.get(name)
-    if own and own.hold and facts and facts.lost:
+    own, facts = intent.host(name), inventory.facts.get(name)
+    if own.hold and facts and facts.lost:
         problems.add(("hosts", name), "is both on hold and, in the inventory, lost", "one of the two")
-    if own and own.evict and not (own.hold or (facts and facts.hold)):
+    if own.evict and not (own.hold or (facts and facts.hold)):
         problems.add(("hosts", name, "evict"), "needs a hold", "hold: <reason> in the same entry", value=True)
-    if own and own.fence and not (own.evict or (facts and facts.evict)):
+    if own.fence and not (own.evict or (facts and facts.evict)):
         problems.add(
             ("hosts", name, "fence"), "needs an eviction", "evict: true in the same entry", value=own.fence.value
         )
@@ -190,19 +142,31 @@ def _check_pool(name: str, pool: PoolModel, intent: Intent, problems: Problems) 
         problems.add(
             (*path, "power"), f"cannot be combined with purpose {purpose}", "off for purpose free only", value="off"
         )
-    if "on_stuck" in pool.model_fields_set and purpose not in (Purpose.SWARM, None):
-        problems.add(
-            (*path, "on_stuck"),
-            f"applies to swarm nodes and has no effect for purpose {purpose}",
-            "purpose swarm",
-            edit=REMOVE,
-        )
+    if "on_stuck" in pool.model_fields_set:
+        _refuse_outside_swarm((*path, "on_stuck"), pool, problems)
     if pool.reboot and pool.power is PowerState.OFF:
         problems.add((*path, "reboot"), "cannot be combined with power: off", "hosts that are on", value=pool.reboot)
     if pool.labels and purpose not in (Purpose.SWARM, None):
         problems.add(
             (*path, "labels"), f"are node labels and have no effect for purpose {purpose}", "purpose swarm", edit=REMOVE
         )
+
+
+def _refuse_outside_swarm(path: Path, pool: PoolModel, problems: Problems, value: object = ...) -> None:
+    if (purpose := purpose_of(pool)) not in (Purpose.SWARM, None):
+        what = f"applies to swarm nodes and has no effect for purpose {purpose}"
+        problems.add(path, what, "purpose swarm", value=value, edit=REMOVE)
+
+
+def _check_kept(path: Path, pool: PoolModel, intent: Intent, problems: Problems) -> None:
+    """Check `engine: keep`, which needs an existing engine. A reinstalled host has none."""
+    if pool.engine is not EngineRule.KEEP:
+        return
+    if (purpose := purpose_of(pool)) and not purpose.has_docker:
+        problems.add(path, f"has no effect for purpose {purpose}", "purpose docker or swarm", value="keep", edit=REMOVE)
+    if pool.generation or any(intent.host(host).generation for host in pool.hosts):
+        what = "does not work with a generation, because a reinstalled host has no engine to keep"
+        problems.add(path, what, "generation 0 for every host of the pool, or engine: managed", value="keep")
 
 
 def _check_pool_hosts(
@@ -223,43 +187,35 @@ def _check_pool_hosts(
         given.add(host)
 
 
-def _refuse_installs(path: Path, host: str, generation: int, leaving: dict[str, OnLeave], problems: Problems) -> None:
-    asked = [f"generation: {generation}"] if generation else []
-    asked += [f"{key}: {value}" for key, value in leaving.items() if value is OnLeave.REINSTALL]
-    for what in asked:
-        allowed = "a host with a BMC, or `boot: {host: here, method: ssh}`"
-        problems.add(path, f"has no BMC, which {what} needs", allowed, value=host)
-
-
 def _check_metal(
     path: Path, host: str, pool: PoolModel, intent: Intent, inventory: Inventory, problems: Problems
 ) -> None:
     """Check the settings that need a BMC or an installation."""
-    facts = inventory.facts.get(host)
-    spec = intent.hosts.get(host)
-    generation = max(pool.generation, spec.generation if spec else 0)
-    leaving = {"on_leave": pool.on_leave, "on_destroy": pool.on_destroy}
+    facts, own = inventory.facts.get(host), intent.host(host)
+    generation, chassis = max(pool.generation, own.generation), pool.chassis_of(own)
     if facts and not facts.bmc:
-        if all(intent.boot.values()) and not is_installed_over_ssh(facts.access, intent):
-            _refuse_installs(path, host, generation, leaving, problems)
+        if all(intent.boot.values()) and boot_method_of(facts.access, intent) is not BootMethod.SSH:
+            for what in (*([f"generation: {generation}"] if generation else []), *_leaving_by(pool, OnLeave.REINSTALL)):
+                allowed = "a host with a BMC, or `boot: {host: here, method: ssh}`"
+                problems.add(path, f"has no BMC, which {what} needs", allowed, value=host)
         asked = ["power: off"] if pool.power is PowerState.OFF else []
-        asked += [f"{key}: {value}" for key, value in leaving.items() if value is OnLeave.OFF]
-        asked += chassis_settings(pool, spec)
+        asked += _leaving_by(pool, OnLeave.OFF)
+        asked += [f"{key}: {value}" for key, value in chassis.items() if value not in (None, LastingBoot.DEFAULT)]
         for what in asked:
             problems.add(path, f"has no BMC, which {what} needs", "a host with a BMC", value=host)
-    if pool.power is PowerState.OFF and restores_on(pool, spec):
+    if pool.power is PowerState.OFF and chassis["power_restore"] is PowerRestore.ON:
         problems.add(
             path, "has power: off, but power_restore: on would start it", "power_restore: off or previous", value=host
         )
     if generation == 0:
-        for key, value in leaving.items():
-            if value is OnLeave.REINSTALL:
-                problems.add(
-                    path,
-                    f"has {key}: reinstall, but hosts with generation 0 are never installed",
-                    "generation 1 or more",
-                    value=host,
-                )
+        for setting in _leaving_by(pool, OnLeave.REINSTALL):
+            what = f"has {setting}, but hosts with generation 0 are never installed"
+            problems.add(path, what, "generation 1 or more", value=host)
+
+
+def _leaving_by(pool: PoolModel, action: OnLeave) -> list[str]:
+    """Return the settings of a pool that ask for this action."""
+    return [f"{key}: {action}" for key in ("on_leave", "on_destroy") if getattr(pool, key) is action]
 
 
 def _check_cluster(
@@ -307,7 +263,7 @@ def _check_cluster(
         problems.add((*path, "stacks", "portainer"), what, "another name, or no driver: portainer")
     _check_overrides((*path, "override"), cluster.override, problems)
     _check_network(name, cluster, members, inventory, problems)
-    check_workloads((*path, "workloads"), cluster.workloads, problems)
+    _check_workloads((*path, "workloads"), cluster.workloads, problems)
     if cluster.workloads.services and "workloads" in cluster.stacks:
         problems.add((*path, "stacks", "workloads"), "is the name of the stack of `workloads`", "another name")
 
@@ -380,3 +336,17 @@ def _check_overrides(path: Path, given: Sequence[str], problems: Problems) -> No
             problems.unknown((*path, at), name, OVERRIDES, "rule")
         elif name in given[:at]:
             problems.add((*path, at), "is given twice", "each rule once", value=name, edit=REMOVE)
+
+
+def _check_workloads(path: Path, workloads: WorkloadsModel, problems: Problems) -> None:
+    """Refuse what only Compose files can express. All other values reach the containers as they are written.
+
+    :param path: of the workloads in the document.
+    """
+    for place, text in texts_in(workloads.model_dump(exclude_unset=True).get("services", {})):
+        at = (*path, "services", *place)
+        # The value may be a password.
+        if re.search(r"\$\$[\w{]", text):
+            problems.add(at, "has $$, which is one $ only in Compose files", f"one $, {_OTHER_WAY}")
+        elif "environment" in place[1:2] and re.search(r"\$\{\w", text):
+            problems.add(at, "has a variable, which only Compose files replace", f"the value itself, {_OTHER_WAY}")

@@ -2,23 +2,19 @@
 
 import re
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from metalswarm.settings.access import BmcProtocol
 from metalswarm.settings.checking.link_checks import check_networks
 from metalswarm.settings.checking.links import exact_count
 from metalswarm.settings.models.boot_model import SYSTEMS
+from metalswarm.settings.models.hardware_model import StorageModel
+from metalswarm.settings.models.stack_model import PoolModel
 from metalswarm.settings.problems import Problems
+from metalswarm.settings.reading.inventory import Inventory
+from metalswarm.settings.reading.parse import Intent
 from metalswarm.settings.sections.layout import StorageSpec
 from metalswarm.settings.sections.requirements import Amount, DiskSpec
 from metalswarm.settings.values.keys import Path
-
-if TYPE_CHECKING:
-    from metalswarm.settings.models.hardware_model import StorageModel
-    from metalswarm.settings.models.stack_model import PoolModel
-    from metalswarm.settings.reading.inventory import Inventory
-    from metalswarm.settings.reading.parse import Intent
-
 
 # Prefixes of the built-in systems that can have each key. The boot service checks other images.
 _SUPPORTED = {"storage": ("debian-",), "network": ("debian-", "ubuntu-")}
@@ -72,6 +68,6 @@ def _check_storage(path: Path, pool: PoolModel, storage: StorageModel, intent: I
         if root and (root.rstrip("/") in _SYSTEM_FOLDERS or not re.fullmatch(r"[\w./-]+", root)):
             what, allowed = f"cannot be the mount point of {path[-1]}'s disk", "a directory of its own, without spaces"
             problems.add(("docker", "daemon", "data-root"), what, allowed, value=root)
-    with_disk = [("hosts", host) for host in pool.hosts if (own := intent.hosts.get(host)) and own.disk]
+    with_disk = [("hosts", host) for host in pool.hosts if intent.host(host).disk]
     for place in (*([path] if pool.disk else []), *with_disk):
         problems.add((*place, "disk"), f"cannot be combined with `storage` of pool {path[-1]}", "one of the two")

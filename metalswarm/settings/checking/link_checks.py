@@ -6,7 +6,6 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from ipaddress import IPv4Network, ip_address, ip_network
-from typing import TYPE_CHECKING
 
 import yaml
 
@@ -16,15 +15,12 @@ from metalswarm.settings.checking.routing_checks import INSIDE_OR_ON_LINK, Routi
 from metalswarm.settings.models.hardware_model import HostNetworkModel, LinkModel, VlanModel
 from metalswarm.settings.models.stack_model import ClusterModel, PoolModel
 from metalswarm.settings.problems import Problems
+from metalswarm.settings.reading.inventory import Inventory
+from metalswarm.settings.reading.parse import Intent
 from metalswarm.settings.sections.layout import BOND, TAGGED
 from metalswarm.settings.sections.requirements import NicSpec
 from metalswarm.settings.sections.swarm import SwarmSpec
 from metalswarm.settings.values.keys import Path
-
-if TYPE_CHECKING:
-    from metalswarm.settings.reading.inventory import Inventory
-    from metalswarm.settings.reading.parse import Intent
-
 
 _TAKEN_NAMES = re.compile(rf"{BOND}|(lan|lo|docker|eth|eno)\d*|en[psx]\d\w*|docker_gwbridge")
 # Names that other tools give to a VLAN, with its id.
@@ -78,7 +74,7 @@ def check_networks(intent: Intent, inventory: Inventory, problems: Problems) -> 
             _check_addresses(part, pool, inventory, owners, problems)
         _check_routing(path, pool, intent, inventory, owners, problems)
         if cluster:
-            _check_swarm(path, pool, network, cluster, intent, problems)
+            _SwarmLink(path, network, parts, pool.cluster or "", cluster, problems).run(intent)
 
 
 def _check_routing(
@@ -204,20 +200,6 @@ def _check_addresses(
             problems.add((*part.path, "subnet"), what, allowed, value=model.subnet)
 
 
-def _check_swarm(
-    path: Path, pool: PoolModel, network: HostNetworkModel, cluster: ClusterModel, intent: Intent, problems: Problems
-) -> None:
-    """Check that the swarm's interface exists, carries its packets, and is outside of its ingress network."""
-    cluster_id, interface = pool.cluster or "", cluster.swarm.interface or ""
-    link = _SwarmLink(path, network, list(parts_of(path, network)), cluster_id, cluster, problems)
-    if interface == BOND or interface in _link_names(intent, cluster_id):
-        used = link.check_declared_interface(interface)
-    else:
-        used = link.check_foreign_name(interface)
-    link.check_mtu(used)
-    link.check_ingress(used)
-
-
 def _link_names(intent: Intent, cluster_id: str) -> set[str]:
     """Return the links and VLANs that any pool of a cluster declares."""
     networks = [pool.network for pool in intent.pools.values() if pool and pool.cluster == cluster_id and pool.network]
@@ -234,6 +216,16 @@ class _SwarmLink:
     cluster_id: str
     cluster: ClusterModel
     problems: Problems
+
+    def run(self, intent: Intent) -> None:
+        """Check that the swarm's interface exists, carries its packets, and is outside of its ingress network."""
+        interface = self.cluster.swarm.interface or ""
+        if interface == BOND or interface in _link_names(intent, self.cluster_id):
+            used = self.check_declared_interface(interface)
+        else:
+            used = self.check_foreign_name(interface)
+        self.check_mtu(used)
+        self.check_ingress(used)
 
     def check_declared_interface(self, interface: str) -> Part | None:
         """Check an interface that some pool declares. Return the link or VLAN of this name."""

@@ -12,10 +12,9 @@ from metalswarm.settings.models.inventory_model import Model
 from metalswarm.settings.models.routing_model import Ipv4Router, Ipv6Model, PlainAddress, RouteModel
 from metalswarm.settings.sections.layout import Bond
 from metalswarm.settings.sections.requirements import Amount, DiskKind, DiskSpec, Expectations, NicSpec
-from metalswarm.settings.spec import (
-    ReadyFloors,
-)
+from metalswarm.settings.spec import ReadyFloors
 from metalswarm.settings.values.fields import (
+    MOST,
     Address,
     Cidr,
     Duration,
@@ -28,24 +27,22 @@ from metalswarm.settings.values.fields import (
     Size,
     size_of,
 )
-from metalswarm.settings.values.rules import Rules, problem
+from metalswarm.settings.values.rules import Rules, matching, problem
 
 _KEYS = ("exactly", "at_least", "at_most")
-_MOST = 1_000_000
 _SPEED = r"(\d+(?:\.\d+)?) ?(Mb/s|Gb/s)"
 
 
-def _release(value: str) -> str:
-    if not re.fullmatch(r"[a-z][a-z0-9_]*-\d+(\.\d+)*", value):
-        raise problem("is not a release", "id and version of os-release, like debian-12 or rocky-9.4")
-    return value
+_OS_VERSION = matching(
+    r"[a-z][a-z0-9_]*-\d+(\.\d+)*", "is not a release", "id and version of os-release, like debian-12 or rocky-9.4"
+)
 
 
 def _number(value: Any) -> int:
     if isinstance(value, bool) or not isinstance(value, int):
         raise problem("has the wrong type", "a whole number")
-    if not 0 <= value <= _MOST:
-        raise problem("is out of range", f"0 to {_MOST}")
+    if not 0 <= value <= MOST:
+        raise problem("is out of range", f"0 to {MOST}")
     return value
 
 
@@ -58,7 +55,7 @@ def _positive(value: Any) -> int:
 def _speed(value: Any) -> int:
     if isinstance(value, str) and (match := re.fullmatch(_SPEED, value)):
         value = int(float(match[1]) * (1000 if match[2] == "Gb/s" else 1))
-    if isinstance(value, bool) or not isinstance(value, int) or not 0 < value <= _MOST * 10:
+    if isinstance(value, bool) or not isinstance(value, int) or not 0 < value <= MOST * 10:
         raise problem("is not a link speed", "Mb/s, or text like 1Gb/s, 25Gb/s")
     return value
 
@@ -291,7 +288,7 @@ class ReadyModel(Model):
     :ivar nics: required network cards.
     """
 
-    os: list[Annotated[str, Rules(_release)]] = Field(default_factory=list)
+    os: list[Annotated[str, _OS_VERSION]] = Field(default_factory=list)
     clock_skew: Duration = 5
     cpus: Some = Amount(at_least=1)
     memory: SizeAmount = Amount(at_least=512 * 1024 * 1024)
@@ -334,6 +331,3 @@ def _plain_floor(amount: Amount) -> int | None:
 
 def _some(glob: str) -> str:
     return "" if glob == "*" else glob
-
-
-# The names of `metalswarm.cluster.quorum.Rule`; a test compares the two.

@@ -1,6 +1,5 @@
 """Settings that hosts get. Each has one entry here, with the commands that read and change it."""
 
-import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Annotated, Any
@@ -8,7 +7,7 @@ from typing import Annotated, Any
 from pydantic import Field, create_model
 
 from metalswarm.settings.models.inventory_model import Model
-from metalswarm.settings.values.rules import Rules, problem
+from metalswarm.settings.values.rules import matching
 
 
 @dataclass(frozen=True)
@@ -30,15 +29,12 @@ class HostSetting:
 _TIME_ZONES = "a name that `timedatectl list-timezones` prints, such as Europe/Berlin"
 
 
-def _time_zone(value: str) -> str:
-    if not re.fullmatch(r"[A-Za-z][\w+-]*(/[\w+-]+)*", value):
-        raise problem("is not allowed", _TIME_ZONES)
-    return value
+_TIME_ZONE = matching(r"[A-Za-z][\w+-]*(/[\w+-]+)*", "is not allowed", _TIME_ZONES)
 
 
 SETTINGS: Mapping[str, HostSetting] = {
     "timezone": HostSetting(
-        kind=Annotated[str, Rules(_time_zone)],
+        kind=Annotated[str, _TIME_ZONE],
         allowed=_TIME_ZONES,
         read="timedatectl show --property=Timezone --value",
         change='timedatectl set-timezone "$1" && sync /etc/',

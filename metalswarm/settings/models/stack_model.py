@@ -46,7 +46,6 @@ from metalswarm.settings.values.fields import (
     Folder,
     KeySource,
     LabelKey,
-    LabelValue,
     Line,
     Name,
     Natural,
@@ -56,7 +55,7 @@ from metalswarm.settings.values.fields import (
     Url,
     word_of_switch,
 )
-from metalswarm.settings.values.rules import Rules, problem
+from metalswarm.settings.values.rules import Rules, matching, problem
 
 
 def _bios_value(value: Any) -> Any:
@@ -68,16 +67,16 @@ def _bios_value(value: Any) -> Any:
 _BiosValue = Annotated[Any, Rules(_bios_value, schema={"type": ["string", "integer", "boolean"]})]
 
 
+# The names of `metalswarm.cluster.quorum.Rule`; a test compares the two.
 OVERRIDES = ("address", "birth", "identity", "last", "needed", "networks", "quorum", "tolerance", "voters")
 
 
-def _datacenter(value: str) -> str:
-    if not re.fullmatch(r"[a-z0-9_-]{1,64}", value):
-        raise problem("is not a datacenter name", "lower-case letters, digits, hyphens and underscores")
-    return value
+_DATACENTER = matching(
+    r"[a-z0-9_-]{1,64}", "is not a datacenter name", "lower-case letters, digits, hyphens and underscores"
+)
 
 
-Labels = dict[LabelKey, LabelValue]
+Labels = dict[LabelKey, Line]
 
 
 def _registry(value: str) -> str:
@@ -127,7 +126,7 @@ class ConsulModel(Model):
     :ivar servers: Consul servers: 1, 3, 5 or 7 hosts; default: `managers`.
     """
 
-    datacenter: Annotated[str, Rules(_datacenter)] | None = None
+    datacenter: Annotated[str, _DATACENTER] | None = None
     servers: list[Name] | None = None
 
 
@@ -258,7 +257,7 @@ class PoolModel(PoolFeatures):
     power: Annotated[PowerState, Rules(before=word_of_switch)] = PowerState.ON
     labels: Labels = Field(default_factory=dict)
     max_unavailable: Positive | None = None
-    reboot: LabelValue | None = None
+    reboot: Line | None = None
     on_leave: Annotated[OnLeave, Rules(before=word_of_switch)] = OnLeave.KEEP
     on_destroy: Annotated[OnLeave, Rules(before=word_of_switch)] = OnLeave.KEEP
     engine: EngineRule = EngineRule.MANAGED
@@ -277,8 +276,12 @@ class PoolModel(PoolFeatures):
     user_data: str | None = None
     storage: StorageModel | None = None
     network: HostNetworkModel | None = None
-    upgrade: LabelValue | None = None
+    upgrade: Line | None = None
     bios: dict[Line, _BiosValue] = Field(default_factory=dict)
+
+    def chassis_of(self, host: HostIntent) -> dict[str, Any]:
+        """Return the settings of a host that need a BMC. Its own replace those of the pool."""
+        return {key: getattr(host, key) or getattr(self, key) for key in ("power_restore", "boot_device", "boot_mode")}
 
 
 def _inventory_file(value: Any) -> str | Mapping[str, Any]:

@@ -1,6 +1,5 @@
 """Tuning profiles: kernel settings, which a hook applies, and keys for daemon.json."""
 
-import re
 from collections.abc import Mapping
 from enum import StrEnum
 from typing import Annotated, Any
@@ -10,16 +9,13 @@ from pydantic import Field
 from metalswarm.settings.models.inventory_model import Model
 from metalswarm.settings.spec import HookSpec, Moment
 from metalswarm.settings.values.fields import Line
-from metalswarm.settings.values.rules import Rules, problem
+from metalswarm.settings.values.rules import matching
 
 HOOK = "tuning"
 """Name of the hook that applies a profile. Each host has one profile at most."""
 
 
-def _sysctl(value: str) -> str:
-    if not re.fullmatch(r"[a-z0-9_-]+(\.[A-Za-z0-9_-]+)+", value):
-        raise problem("is not a kernel setting", "a name like net.core.somaxconn")
-    return value
+_SYSCTL_NAME = matching(r"[a-z0-9_-]+(\.[A-Za-z0-9_-]+)+", "is not a kernel setting", "a name like net.core.somaxconn")
 
 
 class HugePages(StrEnum):
@@ -39,7 +35,7 @@ class TuningModel(Model):
     :ivar daemon: daemon.json keys that override `docker.daemon`. A change restarts Docker on the pool's hosts.
     """
 
-    sysctl: dict[Annotated[str, Rules(_sysctl)], Line] = Field(default_factory=dict)
+    sysctl: dict[Annotated[str, _SYSCTL_NAME], Line] = Field(default_factory=dict)
     huge_pages: HugePages | None = None
     governor: Annotated[str, Field(pattern=r"^[a-z_]+$")] | None = None
     daemon: dict[str, Any] = Field(default_factory=dict)

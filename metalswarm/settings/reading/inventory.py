@@ -39,9 +39,9 @@ def read_bmc(
     own = host.bmc
     if own.absent or own.address is None:
         return None
-    protocol = own.protocol or common.protocol or BmcProtocol.IPMI
+    protocol = _protocol(own, common)
     before = len(problems.lines)
-    _check(name, own, common, protocol, root, problems, file)
+    _check(name, own, common, root, problems, file)
     credentials = own.credentials or common.credentials
     if credentials is None:
         problems.add(
@@ -55,7 +55,7 @@ def read_bmc(
     driver = own.driver or common.driver or IpmiDriver.BUILTIN
     if protocol is BmcProtocol.IPMI:
         return BmcAddress(name, own.address, _port(own, common, protocol), protocol, credentials, driver=driver)
-    plain = bool(common.plain_http if own.plain_http is None else own.plain_http)
+    plain = _first(own.plain_http, common.plain_http, False)
     usual = _HTTP_PORT if plain else _REDFISH_PORT
     return BmcAddress(
         name,
@@ -87,38 +87,25 @@ def _redfish_port(common: BmcDefaults) -> int | None:
     return (common.port if common.protocol is BmcProtocol.REDFISH else None) or common.redfish_port
 
 
-def _check(
-    name: str,
-    own: BmcModel,
-    common: BmcDefaults,
-    protocol: BmcProtocol,
-    root: Path,
-    problems: Problems,
-    file: str,
-) -> None:
-    path = ("hosts", name, "bmc")
+def _check(name: str, own: BmcModel, common: BmcDefaults, root: Path, problems: Problems, file: str) -> None:
+    path, protocol = ("hosts", name, "bmc"), _protocol(own, common)
+
+    def refuse(key: str, what: str, allowed: str, edit: str = "") -> None:
+        problems.add((*path, key), what, allowed, file=file, edit=edit)
+
     if protocol is BmcProtocol.IPMI:
         for key in _OF_REDFISH:
             if getattr(own, key):
-                problems.add(
-                    (*path, key), "applies to Redfish only", "protocol: redfish or auto in the same entry", file=file
-                )
+                refuse(key, "applies to Redfish only", "protocol: redfish or auto in the same entry")
     if own.driver and protocol is BmcProtocol.REDFISH:
-        problems.add((*path, "driver"), "applies to IPMI only", "protocol: ipmi or auto", file=file, edit=REMOVE)
+        refuse("driver", "applies to IPMI only", "protocol: ipmi or auto", REMOVE)
     if own.redfish_port and protocol is not BmcProtocol.AUTO:
-        problems.add(
-            (*path, "redfish_port"),
-            f"has no effect with protocol {protocol}",
-            "port; or protocol: auto",
-            file=file,
-            edit=REMOVE,
-        )
-    plain = common.plain_http if own.plain_http is None else own.plain_http
+        refuse("redfish_port", f"has no effect with protocol {protocol}", "port; or protocol: auto", REMOVE)
+    plain = _first(own.plain_http, common.plain_http, False)
     if own.fingerprint and (own.ca or plain):
-        other = "ca" if own.ca else "plain_http"
-        problems.add((*path, other), "cannot be combined with fingerprint", "one of the two", file=file)
+        refuse("ca" if own.ca else "plain_http", "cannot be combined with fingerprint", "one of the two")
     elif own.ca and plain:
-        problems.add((*path, "ca"), "cannot be combined with plain_http", "one of the two", file=file)
+        refuse("ca", "cannot be combined with plain_http", "one of the two")
     if protocol is not BmcProtocol.IPMI and not own.fingerprint and not plain:
         _check_authority(
             (*path, "ca") if own.ca else ("defaults", "bmc", "ca"), own.ca or common.ca, root, problems, file
@@ -206,7 +193,7 @@ def read_inventory(files: Iterable[str | Mapping[str, Any]], root: Path, problem
     parts = [part for file in files if (part := _read(file, root, inventory, problems))]
     for part in parts:
         for name, host in part.hosts.items():
-            facts = _resolve(name, host, part, inventory.jumps, root, problems, all_known=inventory.complete)
+            facts = _resolve(name, host, part, inventory, root, problems)
             if facts:
                 inventory.facts[name] = facts
             if host.blank is None and part.defaults.blank:
@@ -252,29 +239,19 @@ def _read(file: str | Mapping[str, Any], root: Path, inventory: Inventory, probl
 
 
 def _resolve(
-    name: str,
-    host: HostModel,
-    part: _Part,
-    jumps: dict[str, Jump | None],
-    root: Path,
-    problems: Problems,
-    *,
-    all_known: bool,
+    name: str, host: HostModel, part: _Part, inventory: Inventory, root: Path, problems: Problems
 ) -> HostFacts | None:
-    """Return one host with the defaults of its file; None if it is invalid.
-
-    :param all_known: False if an unreadable file may define the jump host.
-    """
+    """Return one host with the defaults of its file; None if it is invalid."""
     before = len(problems.lines)
     # A jump host may be missing without a problem of its own.
     missing_jumps = []
 
     def find_jump(jump: str, path: tuple[str, ...]) -> Jump | None:
-        if jump not in jumps:
+        if jump not in inventory.jumps:
             missing_jumps.append(jump)
-            if all_known:
-                problems.unknown(path, jump, jumps, "jump host", file=part.file)
-        return jumps.get(jump)
+            if inventory.complete:  # otherwise an unreadable file may define it
+                problems.unknown(path, jump, inventory.jumps, "jump host", file=part.file)
+        return inventory.jumps.get(jump)
 
     access = _ssh_access(name, host, part, problems)
     if ssh_jump := host.ssh.jump or part.defaults.ssh.jump:

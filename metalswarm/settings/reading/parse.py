@@ -22,7 +22,7 @@ from metalswarm.settings.sections.docker import DockerSpec
 from metalswarm.settings.sections.limits import Deadlines, Limits
 from metalswarm.settings.sections.renamed import Renamed
 from metalswarm.settings.values.fields import Name
-from metalswarm.settings.values.keys import Path, is_given
+from metalswarm.settings.values.keys import Path, is_given, texts_in
 
 
 def merge(under: Mapping[str, Any], over: Mapping[str, Any]) -> dict[str, Any]:
@@ -35,6 +35,7 @@ def merge(under: Mapping[str, Any], over: Mapping[str, Any]) -> dict[str, Any]:
 
 
 _NAME: TypeAdapter[str] = TypeAdapter(Name)
+_NOTHING = HostIntent()
 
 
 def read_section[S](
@@ -121,6 +122,10 @@ class Intent:
     clusters: dict[str, ClusterModel | None]
     pools: dict[str, PoolModel | None]
 
+    def host(self, name: str) -> HostIntent:
+        """Return a host's own settings; the defaults if it has no valid entry."""
+        return self.hosts.get(name) or _NOTHING
+
 
 def with_includes(document: Mapping[str, Any], root: Folder, problems: Problems) -> dict[str, Any]:
     """Merge the document with the files that it includes. Later files replace earlier ones, and the document replaces
@@ -151,18 +156,13 @@ def with_includes(document: Mapping[str, Any], root: Folder, problems: Problems)
     return merged
 
 
-def check_text(data: Any, problems: Problems, path: Path = ()) -> None:
+def check_text(data: Any, problems: Problems) -> None:
     """Add a problem for each text that no file and no command line can hold, or that Pulumi has changed."""
-    if isinstance(data, Mapping):
-        for key, value in data.items():
-            check_text(value, problems, (*path, str(key)))
-    elif isinstance(data, list):
-        for number, value in enumerate(data):
-            check_text(value, problems, (*path, number))
-    elif isinstance(data, str) and re.search("[\0\ud800-\udfff]", data):
-        problems.add(path, "has a character that is no text", "text in UTF-8, without NUL")
-    elif isinstance(data, str) and TIME.fullmatch(data):
-        problems.add(path, "is a time to Pulumi", "the value in quotes", value=data)
+    for path, text in texts_in(data):
+        if re.search("[\0\ud800-\udfff]", text):
+            problems.add(path, "has a character that is no text", "text in UTF-8, without NUL")
+        elif TIME.fullmatch(text):
+            problems.add(path, "is a time to Pulumi", "the value in quotes", value=text)
 
 
 def read_intent(document: Mapping[str, Any], problems: Problems) -> Intent:

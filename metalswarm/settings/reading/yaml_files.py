@@ -19,7 +19,7 @@ _LARGEST = 8 * 2**20
 _DEEPEST = 100
 _TOO_DEEP = "is nested too deeply"
 # 10,000 hosts have 50 each. Aliases can make more of a few lines.
-_MOST_VALUES = 500_000
+MOST_VALUES = 500_000
 
 
 def decode(content: bytes) -> str:
@@ -42,8 +42,8 @@ def check_depth(text: str) -> None:
     """
     depth = 0
     for number, event in enumerate(yaml.parse(text, yaml.CSafeLoader)):
-        if number > _MOST_VALUES:
-            raise SettingsError([f"has too many values; allowed: {_MOST_VALUES}"])
+        if number > MOST_VALUES:
+            raise SettingsError([f"has too many values; allowed: {MOST_VALUES}"])
         depth += isinstance(event, yaml.CollectionStartEvent) - isinstance(event, yaml.CollectionEndEvent)
         if depth > _DEEPEST:
             raise SettingsError([_TOO_DEEP])
@@ -211,7 +211,7 @@ def load_yaml(text: str, loads: type[CloudConfigLoader | SettingsLoader]) -> tup
     except ValueError, KeyError, AttributeError:
         # PyYAML's constructors raise these for `!!int abc`, or for a number with thousands of digits.
         raise SettingsError(["is not YAML: a value does not fit its tag, or a number is too long"]) from None
-    if _count(data, {}) > _MOST_VALUES:
+    if _count(data, {}) > MOST_VALUES:
         raise SettingsError(["has an alias within itself, or aliases that stand for too many values"])
     return data, loader.repeated
 

@@ -3,26 +3,23 @@
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Annotated, Any, Literal
+from typing import Annotated, Any, Literal
+
+lazy from pydantic import GetJsonSchemaHandler
+lazy from pydantic.json_schema import JsonSchemaValue
+lazy from pydantic_core import CoreSchema
 
 from metalswarm.settings.codec import LOCAL
 from metalswarm.settings.values.fields import Line, Profile, Text, Url
-from metalswarm.settings.values.rules import Rules, Setting, problem
-
-if TYPE_CHECKING:
-    from pydantic import GetJsonSchemaHandler
-    from pydantic.json_schema import JsonSchemaValue
-    from pydantic_core import CoreSchema
-
+from metalswarm.settings.values.rules import Rules, Setting, matching, problem
 
 DATA_ROOT = "/var/lib/docker"
 """Folder of an engine's data, unless daemon.json has `data-root`."""
 
 
-def _package_version(value: str) -> str:
-    if not re.fullmatch(r"[A-Za-z0-9.+:~*?-]+", value):
-        raise problem("is not a package version", 'a version or a glob in quotes, like "20.10.24*"')
-    return value
+_PACKAGE_VERSION = matching(
+    r"[A-Za-z0-9.+:~*?-]+", "is not a package version", 'a version or a glob in quotes, like "20.10.24*"'
+)
 
 
 def _number_or_all(value: Any) -> Any:
@@ -50,7 +47,7 @@ class DockerSpec(Setting):
     """
 
     package: Annotated[str, Rules(pattern=r"^[a-z0-9][a-z0-9.+-]+$")] = "docker.io"
-    version: Annotated[str, Rules(_package_version)] = "*"
+    version: Annotated[str, _PACKAGE_VERSION] = "*"
     daemon: Mapping[str, Any] = field(default_factory=dict)
     keep_images: _KeptImages = field(default=3, kw_only=True)
     refuse_host_certificates: Literal[True] = field(default=True, kw_only=True, metadata=LOCAL)

@@ -6,21 +6,16 @@ from typing import Annotated
 
 from metalswarm.settings.sections.artifact import Download
 from metalswarm.settings.values.fields import Cidr, Line, Profile, Url
-from metalswarm.settings.values.rules import Rules, Setting, as_written, problem
+from metalswarm.settings.values.rules import Rules, Setting, as_written, matching, problem
 
 LETS_ENCRYPT = "https://acme-v02.api.letsencrypt.org/directory"
 
 
-def _email(value: str) -> str:
-    if not re.fullmatch(r"\w[\w.+'-]*@[\w-]+(\.[\w-]+)+", value, re.ASCII):
-        raise problem("is not an email address", "one address, like ops@example.net")
-    return value
-
-
-def _encrypted(url: str) -> str:
-    if not url.startswith("https://"):
-        raise problem("is not an HTTPS URL", "the directory of an ACME server, like https://ca.example.net/directory")
-    return url
+_EMAIL = matching(r"(?a)\w[\w.+'-]*@[\w-]+(\.[\w-]+)+", "is not an email address", "one address, like ops@example.net")
+_ENCRYPTED = matching(
+    r"(?s)https://.*", "is not an HTTPS URL", "the directory of an ACME server, like https://ca.example.net/directory"
+)
+_OPTION = matching(r"(?s)--[A-Za-z].*", "is not an option of Traefik", "options like --accesslog=true")
 
 
 def _authority(text: str) -> str:
@@ -31,12 +26,6 @@ def _authority(text: str) -> str:
     except ssl.SSLError, TypeError, ValueError:
         raise problem("is not a certificate", "its text in PEM format", shown=False) from None
     return text
-
-
-def _option(value: str) -> str:
-    if not re.match(r"--[A-Za-z]", value):
-        raise problem("is not an option of Traefik", "options like --accesslog=true")
-    return value
 
 
 def _port(value: str) -> str:
@@ -115,12 +104,12 @@ class HttpsSpec(Setting):
     :ivar lego: download of the ACME client lego, version 4 or 5; default: the distribution's package.
     """
 
-    email: Annotated[str, Rules(_email)]
-    server: Annotated[Url, Rules(_encrypted)] = LETS_ENCRYPT
+    email: Annotated[str, _EMAIL]
+    server: Annotated[Url, _ENCRYPTED] = LETS_ENCRYPT
     ca: Annotated[str, Rules(_authority)] | None = None
     certificates: tuple[OwnCertificate, ...] = ()
     image: Annotated[str, Rules(pattern=r"^[a-z0-9][A-Za-z0-9_./:@-]*$")] = "traefik:v3.7.23"
-    options: tuple[Annotated[Line, Rules(_option)], ...] = ()
+    options: tuple[Annotated[Line, _OPTION], ...] = ()
     ports: tuple[_Port, ...] = ()
     subnet: Cidr | None = None
     dns: DnsChallenge | None = None

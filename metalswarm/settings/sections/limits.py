@@ -6,7 +6,7 @@ from enum import StrEnum
 from typing import Annotated
 
 from metalswarm.settings.values.fields import Duration, Name, Positive, is_name
-from metalswarm.settings.values.rules import Rules, Setting, problem
+from metalswarm.settings.values.rules import Rules, Setting, matching, problem
 from metalswarm.wait import Limit
 
 
@@ -22,34 +22,29 @@ def _dissolved(value: str) -> str:
     return value
 
 
-def _abandoned(value: str) -> str:
-    if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9_.-]*/[A-Za-z0-9][A-Za-z0-9_.-]*", value):
-        raise problem("is no volume of a host", "a host and a volume, like n4/shop_data")
-    return value
-
-
-def _restored(value: str) -> str:
-    if not re.fullmatch(r"[\w.-]+/[\w.-]+@\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ!?", value):
-        raise problem("is no backup of a volume", "host, volume and time, like n4/shop_data@2026-12-27T20:00:04Z")
-    return value
-
-
-def _new_password(value: str) -> str:
-    if not re.fullmatch(r"[\w.-]+/[\w.-]+@[0-9a-f]{8}", value):
-        raise problem("is no change of a password", "the entry that the refusal prints, like blue/shop_db@5e76d315")
-    return value
-
-
-def _downgrade(value: str) -> str:
-    if not re.fullmatch(r"\d\S* to \d\S*", value):
-        raise problem("names no two versions", "the value that the refusal prints, like 0.8.0 to 0.7.0")
-    return value
-
-
-def _renewed(value: str) -> str:
-    if not re.fullmatch(r"(abandon|blank|dissolve|drop_backups|fall_back|fence|override|restore)/\S+@[1-9]\d*", value):
-        raise problem("is no consent with a number", "the entry that a refusal prints, like abandon/n4/shop_data@2")
-    return value
+_ABANDONED = matching(
+    r"[A-Za-z0-9][A-Za-z0-9_.-]*/[A-Za-z0-9][A-Za-z0-9_.-]*",
+    "is no volume of a host",
+    "a host and a volume, like n4/shop_data",
+)
+_RESTORED = matching(
+    r"[\w.-]+/[\w.-]+@\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ!?",
+    "is no backup of a volume",
+    "host, volume and time, like n4/shop_data@2026-12-27T20:00:04Z",
+)
+_NEW_PASSWORD = matching(
+    r"[\w.-]+/[\w.-]+@[0-9a-f]{8}",
+    "is no change of a password",
+    "the entry that the refusal prints, like blue/shop_db@5e76d315",
+)
+_DOWNGRADE = matching(
+    r"\d\S* to \d\S*", "names no two versions", "the value that the refusal prints, like 0.8.0 to 0.7.0"
+)
+_RENEWED = matching(
+    r"(abandon|blank|dissolve|drop_backups|fall_back|fence|override|restore)/\S+@[1-9]\d*",
+    "is no consent with a number",
+    "the entry that a refusal prints, like abandon/n4/shop_data@2",
+)
 
 
 @dataclass(frozen=True)
@@ -79,13 +74,13 @@ class Limits(Setting):
     bmc_sessions: Positive = 64
     bmc_per_subnet: Positive = 16
     max_unavailable: Positive = 1
-    abandon: tuple[Annotated[str, Rules(_abandoned)], ...] = ()
-    fall_back: tuple[Annotated[str, Rules(_abandoned)], ...] = ()
-    restore: tuple[Annotated[str, Rules(_restored)], ...] = ()
+    abandon: tuple[Annotated[str, _ABANDONED], ...] = ()
+    fall_back: tuple[Annotated[str, _ABANDONED], ...] = ()
+    restore: tuple[Annotated[str, _RESTORED], ...] = ()
     drop_backups: tuple[Name, ...] = ()
-    new_passwords: tuple[Annotated[str, Rules(_new_password)], ...] = ()
-    downgrade: Annotated[str, Rules(_downgrade)] = ""
-    renew: tuple[Annotated[str, Rules(_renewed)], ...] = ()
+    new_passwords: tuple[Annotated[str, _NEW_PASSWORD], ...] = ()
+    downgrade: Annotated[str, _DOWNGRADE] = ""
+    renew: tuple[Annotated[str, _RENEWED], ...] = ()
 
     @property
     def renewed(self) -> dict[str, int]:

@@ -4,17 +4,15 @@ import hashlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from ipaddress import IPv4Network, ip_address
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import Annotated, Any
+
+lazy from pydantic import GetJsonSchemaHandler
+lazy from pydantic.json_schema import JsonSchemaValue
+lazy from pydantic_core import CoreSchema
 
 from metalswarm.settings.access import Access
 from metalswarm.settings.values.fields import Address, Cidr, Mtu, Name
 from metalswarm.settings.values.rules import Rules, Setting, problem
-
-if TYPE_CHECKING:
-    from pydantic import GetJsonSchemaHandler
-    from pydantic.json_schema import JsonSchemaValue
-    from pydantic_core import CoreSchema
-
 
 INTERFACE = "metalswarm0"
 _SMALLEST = 28

@@ -4,23 +4,19 @@ Hosts, services, volumes, backups and the data directory carry the first name of
 network or a volume, so they keep that name.
 """
 
-import re
 from dataclasses import dataclass
 from typing import Annotated
 
-from metalswarm.settings.values.rules import Rules, Setting, problem
+from metalswarm.settings.values.rules import Setting, matching
 
-
-def _stack(value: str) -> str:
-    if not re.fullmatch(r"[\w.-]+", value, re.ASCII):
-        raise problem("is not the name of a stack", "a name without organisation and project, like production")
-    return value
-
-
-def _stack_or_owner(value: str) -> str:
-    if not re.fullmatch(r"([\w.-]+/)?[\w.-]+", value, re.ASCII):
-        raise problem("is not the name of a stack", "a name like prod, or with its former project, like shop/prod")
-    return value
+_STACK = matching(
+    r"(?a)[\w.-]+", "is not the name of a stack", "a name without organisation and project, like production"
+)
+_STACK_OR_OWNER = matching(
+    r"(?a)([\w.-]+/)?[\w.-]+",
+    "is not the name of a stack",
+    "a name like prod, or with its former project, like shop/prod",
+)
 
 
 @dataclass(frozen=True)
@@ -31,8 +27,8 @@ class Renamed(Setting):
     :ivar new: the stack's present name. A copy of the configuration thus cannot take the identity of this stack.
     """
 
-    old: Annotated[str, Rules(_stack_or_owner)]
-    new: Annotated[str, Rules(_stack)]
+    old: Annotated[str, _STACK_OR_OWNER]
+    new: Annotated[str, _STACK]
 
     def owner(self, project: str) -> str:
         """Return `project/stack` as the hosts know it."""

@@ -9,7 +9,7 @@ import uuid
 from typing import Annotated, Any
 from urllib.parse import urlsplit
 
-from metalswarm.settings.values.rules import Rules, as_written, problem
+from metalswarm.settings.values.rules import Rules, as_written, matching, problem
 
 RESERVED_LABELS = "metalswarm."
 """Prefix of the node labels that Metalswarm sets for itself."""
@@ -23,7 +23,7 @@ _LONGEST = 30 * 24 * 3600.0
 _LARGEST = 2**63 - 1
 # No memory and no disk is smaller, so the unit is missing.
 _SMALLEST = 2**20
-_MOST = 1_000_000
+MOST = 1_000_000
 """Largest whole number in the settings; a larger one is certainly a mistake."""
 _UNITS = {
     "B": 1,
@@ -133,10 +133,9 @@ def _mac(value: str) -> str:
     return ":".join(digits[at : at + 2] for at in range(0, 12, 2))
 
 
-def _interface(value: str) -> str:
-    if not re.fullmatch(r"[A-Za-z0-9_.@+-]{1,15}", value):
-        raise problem("is not an interface name", "at most 15 letters, digits and `_.@+-`, like eth0 or bond0")
-    return value
+_INTERFACE = matching(
+    r"[A-Za-z0-9_.@+-]{1,15}", "is not an interface name", "at most 15 letters, digits and `_.@+-`, like eth0 or bond0"
+)
 
 
 def _uuid(value: str) -> str:
@@ -253,7 +252,6 @@ Text = Annotated[str, Rules(before=as_written, schema={"type": ["string", "integ
 Serial = Annotated[Text, Rules(_serial, min_length=1)]
 LabelKey = Annotated[str, Rules(_label, min_length=1)]
 Line = Annotated[str, Rules(_line, before=as_written, schema={"type": ["string", "integer"]})]
-LabelValue = Line
 Login = Annotated[str, Rules(_login, before=as_written, schema={"type": ["string", "integer"]})]
 Name = Annotated[str, Rules(_name, schema={"type": "string", "pattern": f"^{_LABEL}$"})]
 Profile = Annotated[
@@ -266,15 +264,15 @@ Address = Annotated[str, Rules(_address, schema={"type": "string", "anyOf": [{"f
 Endpoint = Annotated[str, Rules(_endpoint)]
 Cidr = Annotated[str, Rules(_cidr, schema={"type": "string", "pattern": r"^\d+(\.\d+){3}/\d+$"})]
 Mac = Annotated[str, Rules(_mac)]
-Interface = Annotated[str, Rules(_interface)]
+Interface = Annotated[str, _INTERFACE]
 Url = Annotated[str, Rules(_url, schema={"type": "string", "format": "uri", "pattern": "^https?://"})]
 Uuid = Annotated[str, Rules(_uuid, schema={"type": "string", "format": "uuid"})]
 HostKey = Annotated[str, Rules(_host_key)]
 Fingerprint = Annotated[str, Rules(_fingerprint, schema={"type": "string", "pattern": f"^{_FINGERPRINT}$"})]
 Folder = Annotated[str, Rules(_folder, schema={"type": "string", "minLength": 1})]
 Flag = Annotated[bool, Rules(strict=True)]
-Natural = Annotated[int, Rules(strict=True, ge=0, le=_MOST)]
-Positive = Annotated[int, Rules(strict=True, ge=1, le=_MOST)]
+Natural = Annotated[int, Rules(strict=True, ge=0, le=MOST)]
+Positive = Annotated[int, Rules(strict=True, ge=1, le=MOST)]
 Port = Annotated[int, Rules(strict=True, ge=1, le=65535)]
 Mtu = Annotated[int, Rules(strict=True, ge=1280, le=9216)]
 Duration = Annotated[

@@ -53,6 +53,18 @@ def is_given(data: Any, path: Path) -> bool:
     return True
 
 
+def texts_in(value: Any, path: Path = ()) -> Iterator[tuple[Path, str]]:
+    """Yield each text of a document with its path."""
+    if isinstance(value, str):
+        yield path, value
+    elif isinstance(value, Mapping):
+        for key, member in value.items():
+            yield from texts_in(member, (*path, str(key)))
+    elif isinstance(value, list):
+        for number, member in enumerate(value):
+            yield from texts_in(member, (*path, number))
+
+
 def destinations(model: type, where: Path, document: Mapping[str, Any]) -> list[Path]:
     """Return the paths where a key belongs that its own map does not know. `*` is an entry that nobody can infer.
 

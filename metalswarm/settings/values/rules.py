@@ -92,6 +92,17 @@ class Rules:
             yield WithJsonSchema(dict(self._schema))
 
 
+def matching(pattern: str, what: str, allowed: str) -> Rules:
+    """Return the rule that the whole of a text matches a pattern. The other arguments are those of :func:`problem`."""
+
+    def check(value: str) -> str:
+        if not re.fullmatch(pattern, value):
+            raise problem(what, allowed)
+        return value
+
+    return Rules(check)
+
+
 def describe_keys(schema: JsonSchemaValue, model: type) -> None:
     """Describe a map in the JSON schema by its docstring, and its keys by the `:ivar` lines there and in its bases."""
     for owner in reversed(model.__mro__):

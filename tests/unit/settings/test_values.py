@@ -9,7 +9,7 @@ from metalswarm.settings.values.fields import (
     Endpoint,
     Fingerprint,
     LabelKey,
-    LabelValue,
+    Line,
     Mac,
     Name,
     Natural,
@@ -145,10 +145,10 @@ def test_labels(key: str) -> None:
 
 
 def test_a_labels_value_is_one_line() -> None:
-    assert TypeAdapter(LabelValue).validate_python(5) == "5"
-    assert TypeAdapter(LabelValue).validate_python("") == ""
+    assert TypeAdapter(Line).validate_python(5) == "5"
+    assert TypeAdapter(Line).validate_python("") == ""
     with pytest.raises(ValidationError, match="is not one line of text"):
-        TypeAdapter(LabelValue).validate_python("a\nb")
+        TypeAdapter(Line).validate_python("a\nb")
 
 
 _DIGITS = "FE:DC:BA:98:76:54:32:10:" * 4
