@@ -75,9 +75,8 @@ def compare(
         return Difference(lost, reason="" if lost else f"on hold: {new['hold']}")
     changed = {
         name
-        for name in set(old) | set(new)
-        if name in new
-        and name not in ("hold", "evict")
+        for name in new
+        if name not in ("hold", "evict")
         and (name not in quiet or (name in replaces and is_unknown(new[name])))
         and _differs(old.get(name), new[name], is_unknown)
     }

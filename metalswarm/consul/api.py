@@ -59,6 +59,16 @@ class ConsulRefused(ClusterError):
         super().__init__(what, **kw)  # type: ignore[arg-type]
 
 
+def await_consul[T](
+    what: str, probe: Callable[[], T | Pending], deadline: Deadline, *, host: str, next_step: str, interval: float = 1.0
+) -> T:
+    """Repeat a probe that calls Consul, also after its errors, because the leader may change at any time."""
+    passing = (ConsulSilent, ConsulRefused)
+    return wait_until(
+        what, probe, deadline=deadline, next_step=next_step, interval=interval, host=host, passing=passing
+    )
+
+
 def awaits_leader(method: str, status: int, text: str) -> bool:
     """Return True if a request can be repeated as soon as there is a leader.
 

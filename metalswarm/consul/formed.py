@@ -1,7 +1,5 @@
 """Wait for a Consul cluster with all wanted servers."""
 
-from dataclasses import dataclass
-
 from metalswarm.advice import continue_or_read_log
 from metalswarm.cluster.rollout_state.slots import FailedHosts
 from metalswarm.consul import spec as paths
@@ -16,19 +14,8 @@ from metalswarm.locks import timeout
 from metalswarm.wait import LOOK_SECONDS, Pending, wait_until
 
 
-@dataclass(frozen=True)
-class FormedResult:
-    """Consul cluster with all wanted servers.
-
-    :ivar voters: host names, sorted.
-    """
-
-    cluster: str
-    voters: tuple[str, ...]
-
-
-def wait_formed(ctx: Context, cluster: str) -> FormedResult:
-    """Wait until the wanted servers are healthy voters under one leader.
+def wait_formed(ctx: Context, cluster: str) -> tuple[str, ...]:
+    """Wait until the wanted servers are healthy voters under one leader. Return all voters, sorted.
 
     Servers on hold are not waited for, but they may vote. So may servers that become clients, which happens only
     after this wait.
@@ -42,7 +29,7 @@ def wait_formed(ctx: Context, cluster: str) -> FormedResult:
     deadline = ctx.run.deadline(timeout(ctx, cluster))
     failures = FailedHosts(f"the Consul cluster {cluster}", ctx.slots, ctx.run.clock)
 
-    def probe() -> FormedResult | Pending:
+    def probe() -> tuple[str, ...] | Pending:
         try:
             leader = find_leader(ctx, spec, deadline=deadline)
         except HostError:  # a disabled login also forbids forwarding
@@ -61,7 +48,7 @@ def wait_formed(ctx: Context, cluster: str) -> FormedResult:
             if foreign:
                 return Pending(f"removed servers that still vote: {', '.join(foreign)}")
             keep_quorum(api, len(servers))
-        return FormedResult(cluster, tuple(sorted(voters.all)))
+        return tuple(sorted(voters.all))
 
     return wait_until(
         f"the Consul cluster {cluster} is formed",

@@ -11,11 +11,10 @@ from metalswarm.consul.plan import Voters, decide_restart
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError
-from metalswarm.host.connection import connect
+from metalswarm.host.connection import connect_quietly
 from metalswarm.host.marker import read_marker
 from metalswarm.ssh.session import Ssh
 
-_LOOK_SECONDS = 8.0
 # A server that is only low on disk space still works, and may be unhealthy for a moment for another reason.
 _FULL_BYTES = 2**20
 
@@ -46,7 +45,7 @@ def _full_disks(ctx: Context, spec: MemberSpec, hosts: Collection[str]) -> dict[
         if host not in hosts or ctx.slots.acts(host):
             continue
         try:
-            ssh = connect(ctx, host, _LOOK_SECONDS, is_quiet=True)
+            ssh = connect_quietly(ctx, host)
             if (mount := _full_mount(ssh)) and not _awaits_reinstall(ctx, ssh):
                 mounts[host] = mount
         except HostError:

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from dataclasses import dataclass
 
 from metalswarm.actions import Action, Verb
 from metalswarm.advice import continue_or_read_log
@@ -9,7 +10,7 @@ from metalswarm.cluster.quorum import Rule, waives
 from metalswarm.cluster.rollout_state.disrupt import Disrupt, at_once
 from metalswarm.cluster.verdict import Refuse, Wait
 from metalswarm.consul import spec as paths
-from metalswarm.consul.api import ConsulApi, ConsulRefused, ConsulSilent
+from metalswarm.consul.api import ConsulApi, ConsulRefused, ConsulSilent, await_consul
 from metalswarm.consul.connect import dialable_servers, find_leader, leader_api, member_api
 from metalswarm.consul.full_disks import refuse_full_disks, refuse_restart_with_full_disks
 from metalswarm.consul.install import Installed, install, write_config
@@ -51,7 +52,7 @@ from metalswarm.host.service import ensure_active
 from metalswarm.locks import cluster_lock
 from metalswarm.pki.secrets import ClusterSecrets
 from metalswarm.ssh.session import Ssh
-from metalswarm.wait import Deadline, Pending, wait_until
+from metalswarm.wait import Deadline, Pending
 
 
 def await_servers(ctx: Context, spec: MemberSpec) -> None:
@@ -78,14 +79,8 @@ def await_servers(ctx: Context, spec: MemberSpec) -> None:
             )
         return Pending(f"older: {', '.join(behind)}") if behind else True
 
-    wait_until(
-        f"the Consul servers run {spec.artifact.version}",
-        probe,
-        deadline=deadline,
-        next_step=continue_or_read_log(paths.UNIT, *sorted(spec.servers)),
-        host=spec.host,
-        passing=(ConsulSilent, ConsulRefused),
-    )
+    logs = continue_or_read_log(paths.UNIT, *sorted(spec.servers))
+    await_consul(f"the Consul servers run {spec.artifact.version}", probe, deadline, host=spec.host, next_step=logs)
 
 
 _DATA = DataFolder(paths.DATA, paths.UNIT, record=paths.DATA_RECORD, used=paths.CONFIG)
@@ -144,31 +139,20 @@ def ensure_member(ctx: Context, spec: MemberSpec, *, disrupt: Disrupt = at_once)
     )
 
 
+@dataclass(repr=False)
 class _Ensuring:
-    """One call of :func:`ensure_member`, after the files are written."""
+    """One call of :func:`ensure_member`, after the files are written.
 
-    def __init__(
-        self,
-        ctx: Context,
-        spec: MemberSpec,
-        ssh: Ssh,
-        secrets: ClusterSecrets,
-        installed: Installed,
-        disrupt: Disrupt,
-        *,
-        rotated: bool,
-    ) -> None:
-        """Store the arguments.
+    :ivar rotated: the running cluster has the wanted secrets.
+    """
 
-        :param rotated: the running cluster has the wanted secrets.
-        """
-        self.ctx = ctx
-        self.spec = spec
-        self.ssh = ssh
-        self.secrets = secrets
-        self.installed = installed
-        self.rotated = rotated
-        self.disrupt = disrupt
+    ctx: Context
+    spec: MemberSpec
+    ssh: Ssh
+    secrets: ClusterSecrets
+    installed: Installed
+    disrupt: Disrupt
+    rotated: bool
 
     def client(self) -> None:
         """Create the tokens, then start or reload the client agent."""
@@ -221,7 +205,7 @@ class _Ensuring:
     def _start_state(self, files: LocalFiles) -> StartState:
         ctx, spec = self.ctx, self.spec
         asked = {} if files.formed else observe_others(ctx, spec)
-        others = {name: seen for name, seen in asked.items() if seen}
+        others = {name: is_formed for name, is_formed in asked.items() if is_formed is not None}
         # The hosts of a new cluster do not answer while they are installed.
         had_cluster = spec.known and not waives(ctx.fleet.overrides_of(spec.host), Rule.LAST)
         held = {one.name for one in ctx.fleet.members(spec.cluster) if one.hold and not one.given_up}
@@ -411,15 +395,8 @@ class _Ensuring:
                 refuse_damaged(self.ssh, paths.UNIT, paths.DATA)
                 raise
 
-        return wait_until(
-            what,
-            look,
-            deadline=deadline,
-            next_step=continue_or_read_log(paths.UNIT, self.spec.host),
-            interval=0.5,
-            host=self.spec.host,
-            passing=(ConsulSilent, ConsulRefused),
-        )
+        logs = continue_or_read_log(paths.UNIT, self.spec.host)
+        return await_consul(what, look, deadline, host=self.spec.host, next_step=logs, interval=0.5)
 
     def _deadline(self) -> Deadline:
         return self.ctx.run.deadline(self.ctx.fleet.deadlines.consul)

@@ -8,7 +8,7 @@ from metalswarm.advice import by_bmc, continue_or_read_log
 from metalswarm.cluster.quorum import Rule, waives
 from metalswarm.cluster.verdict import Refuse, Wait
 from metalswarm.consul import spec as paths
-from metalswarm.consul.api import ConsulApi, ConsulRefused, ConsulSilent, open_api
+from metalswarm.consul.api import ConsulApi, ConsulRefused, ConsulSilent, await_consul, open_api
 from metalswarm.consul.connect import dialable_servers, leader_api
 from metalswarm.consul.node_list import remove_entry
 from metalswarm.consul.plan import candidates, decide_removal
@@ -25,7 +25,7 @@ from metalswarm.locks import cluster_lock
 from metalswarm.machine.fencing import reach_leaver
 from metalswarm.pki.certificates import remove_host_certificate
 from metalswarm.ssh.session import Ssh
-from metalswarm.wait import Deadline, Pending, wait_until
+from metalswarm.wait import Deadline, Pending
 
 # serf's member states.
 _ALIVE, _LEAVING, _LEFT, _FAILED = 1, 2, 3, 4
@@ -58,7 +58,8 @@ def remove_member(
         if ssh is not None:
             _clear(ctx, ssh)
         return
-    _require_other_servers(ctx, spec)
+    if not _wanted(ctx, spec):
+        raise PlanRefused("no other Consul server can be asked", host=spec.host, next_step=_add_server(spec.cluster))
     if spec.server:
         _remove_server(ctx, spec, ssh)
     else:
@@ -85,21 +86,12 @@ def _remove_server(ctx: Context, spec: MemberSpec, ssh: Ssh | None) -> None:
     while True:
         others = sorted(name for name in spec.servers if name != spec.host)
         logs = continue_or_read_log(paths.UNIT, *others)
-        _wait(f"{spec.host} may leave the Consul servers", probe, spec, timeout, next_step=logs)
+        await_consul(f"{spec.host} may leave the Consul servers", probe, timeout, host=spec.host, next_step=logs)
         with cluster_lock("consul", spec.cluster, host=spec.host, deadline=ctx.run.deadline(servers * limits.consul)):
             # Another server may have left while this one waited for the lock.
             if _waits_for(ctx, spec, dead=ssh is None) is None:
                 _deregister(ctx, spec, ssh)
                 return
-
-
-def _require_other_servers(ctx: Context, spec: MemberSpec) -> None:
-    if not dialable_servers(ctx, spec, without=spec.host):
-        raise PlanRefused(
-            "no other Consul server can be asked",
-            host=spec.host,
-            next_step=_add_server(spec.cluster),
-        )
 
 
 def _deregister(ctx: Context, spec: MemberSpec, ssh: Ssh | None) -> None:
@@ -122,7 +114,7 @@ def _deregister(ctx: Context, spec: MemberSpec, ssh: Ssh | None) -> None:
 
     # Repeated, because the leader may change during a write.
     logs = continue_or_read_log(paths.UNIT, *dialable_servers(ctx, spec, without=spec.host))
-    _wait(f"Consul has no entries and tokens of {spec.host}", forget, spec, deadline, next_step=logs)
+    await_consul(f"Consul has no entries and tokens of {spec.host}", forget, deadline, host=spec.host, next_step=logs)
 
 
 def _add_server(cluster: str) -> str:
@@ -195,13 +187,8 @@ def await_gone(spec: MemberSpec, api: ConsulApi, *, dead: bool, deadline: Deadli
     # A host that is off fails in gossip within seconds. One that runs would stay forever.
     first = f"switch {spec.host} off if it still runs, and " if dead else ""
     last = f". {by_bmc(spec.host, console=False, power='off')}" if dead else ""
-    _wait(
-        f"{spec.host} is removed from Consul",
-        probe,
-        spec,
-        deadline,
-        next_step=f"{first}{continue_or_read_log(paths.UNIT, api.host)}{last}",
-    )
+    next_step = f"{first}{continue_or_read_log(paths.UNIT, api.host)}{last}"
+    await_consul(f"{spec.host} is removed from Consul", probe, deadline, host=spec.host, next_step=next_step)
 
 
 def _clear(ctx: Context, ssh: Ssh) -> None:
@@ -211,16 +198,3 @@ def _clear(ctx: Context, ssh: Ssh) -> None:
     remove_host_certificate(ssh, paths.TLS_FOLDER)
     ssh.remove(paths.CONFIG, paths.SERVICE)
     ssh.script(_CLEAR, paths.DATA, paths.OWN_FOLDER, paths.CONFIG_FOLDER)
-
-
-def _wait(
-    what: str, probe: Callable[[], bool | Pending], spec: MemberSpec, deadline: Deadline, *, next_step: str
-) -> None:
-    wait_until(
-        what,
-        probe,
-        deadline=deadline,
-        next_step=next_step,
-        host=spec.host,
-        passing=(ConsulSilent, ConsulRefused),
-    )

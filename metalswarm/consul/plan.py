@@ -11,29 +11,19 @@ from metalswarm.settings.sections.consul_release import version_numbers
 
 
 @dataclass(frozen=True)
-class ServerState:
-    """State that one server reports.
-
-    :ivar formed: it leads, follows, or has Raft data of an existing cluster.
-    """
-
-    formed: bool
-
-
-@dataclass(frozen=True)
 class StartState:
     """Input for the decision how to start a server's agent.
 
     :ivar wanted: wanted servers that are neither on hold nor lost, including this host.
     :ivar own_formed: this host has Raft data of an existing cluster.
-    :ivar others: states of other hosts of the cluster that answered.
+    :ivar others: for each other host that answered, True if it leads, follows, or has Raft data of a cluster.
     :ivar silent: hosts that did not answer or are on hold, if this one was a client of a cluster that is not given up.
     """
 
     host: str
     wanted: tuple[str, ...]
     own_formed: bool
-    others: Mapping[str, ServerState]
+    others: Mapping[str, bool]
     silent: tuple[str, ...] = ()
 
 
@@ -63,7 +53,7 @@ def decide_start(state: StartState) -> Birth | JoinServers | Resume | Refuse:
     """Decide how to start this server's agent."""
     if state.own_formed:
         return Resume("rejoining its Consul cluster")
-    formed = sorted(name for name, seen in state.others.items() if name != state.host and seen.formed)
+    formed = sorted(name for name, is_formed in state.others.items() if name != state.host and is_formed)
     if formed:
         return JoinServers(f"joining the Consul cluster of {', '.join(formed)}")
     # With several servers, a bootstrap needs all of them, so a silent one prevents it.

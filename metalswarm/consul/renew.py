@@ -14,7 +14,7 @@ from metalswarm.consul.plan import candidates
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError, PlanRefused
-from metalswarm.host.connection import connect
+from metalswarm.host.connection import connect_quietly
 from metalswarm.host.service import observe_unit
 from metalswarm.locks import cluster_lock, timeout
 from metalswarm.parallel import in_parallel
@@ -26,7 +26,6 @@ from metalswarm.settings.spec import ClusterSpec, PowerState
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Pending, wait_until
 
-_CONNECT_SECONDS = 8.0
 # An unreachable server may be booting. It is asked again after this time.
 _AGAIN_SECONDS = 60.0
 _ELECTION_SECONDS = 30.0
@@ -95,7 +94,7 @@ def _renew_cluster(ctx: Context, cluster: ClusterSpec, servers: Sequence[str]) -
 def _renew(ctx: Context, cluster: ClusterSpec, host: str) -> bool | None:
     """Return True if the host's certificate had expired and is renewed. None if the host could not be asked."""
     try:
-        ssh = connect(ctx, host, _CONNECT_SECONDS, is_quiet=True)
+        ssh = connect_quietly(ctx, host)
         stored = ssh.read(paths.CERTIFICATE) or b""
         if not _has_passed(first_end(ssh, stored, paths.HTTPS_PORT)):
             return False
@@ -156,11 +155,8 @@ def _await_election(ctx: Context, server: str) -> None:
 
     def probe() -> bool | Pending:
         try:
-            with open_api(
-                connect(ctx, server, _CONNECT_SECONDS, is_quiet=True),
-                MemberSpec.of(ctx.fleet, server).keys(ctx),
-                anonymous=True,
-            ) as api:
+            ssh = connect_quietly(ctx, server)
+            with open_api(ssh, MemberSpec.of(ctx.fleet, server).keys(ctx), anonymous=True) as api:
                 return bool(api.leader()) or Pending("no leader yet", last=False)
         except ConsulSilent as error:
             return Pending(error.brief, last=False)

@@ -7,13 +7,14 @@ for the update of another one, even with few parallel operations.
 import json
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
+from typing import NamedTuple
 
 from metalswarm.advice import continue_or_read_log
 from metalswarm.consul import spec as paths
-from metalswarm.consul.api import ConsulApi, ConsulRefused, ConsulSilent
+from metalswarm.consul.api import ConsulApi, await_consul
 from metalswarm.consul.connect import find_leader, leader_api, reachable_hosts
 from metalswarm.consul.full_disks import refuse_full_disks
-from metalswarm.consul.plan import CaMember, CaPhase, ca_step, candidates
+from metalswarm.consul.plan import CaMember, CaPhase, CaStep, ca_step, candidates
 from metalswarm.consul.secrets import (
     ensure_management,
     ensure_tokens,
@@ -39,7 +40,7 @@ from metalswarm.pki.secrets import ClusterSecrets
 from metalswarm.settings.secrets.seeds import describe_number
 from metalswarm.settings.sections.swarm import Identity
 from metalswarm.ssh.session import Ssh
-from metalswarm.wait import LOOK_SECONDS, Deadline, Pending, wait_until
+from metalswarm.wait import LOOK_SECONDS, Deadline, Pending
 
 _CA = f"{paths.TLS_FOLDER}/ca.pem"
 # Three phases, each with one repetition.
@@ -134,12 +135,7 @@ def rotate_authority(ctx: Context, spec: MemberSpec, api: ConsulApi, *, deadline
         ctx.run.progress(
             f"{spec.host}: CA {describe_number(goal)} of {spec.cluster}: {step.phase} on " + ", ".join(step.hosts)
         )
-        if step.phase is CaPhase.TRUST:
-            rotation.trust(step.hosts)
-        elif step.phase is CaPhase.LEAF:
-            rotation.sign(step.hosts)
-        else:
-            rotation.drop(step.hosts)
+        rotation.carry_out(step)
         _await_health(ctx, api, spec, ctx.run.deadline(ctx.fleet.deadlines.consul))
     return f"the old CA stays in use: {rotation.failures or 'the members did not load the new certificates'}"
 
@@ -179,28 +175,21 @@ class _Rotation:
         self.outdated &= set(alive)
         return members, set(self._failures)
 
-    def trust(self, hosts: Collection[str]) -> None:
-        def one(host: str, ssh: Ssh) -> None:
-            _write(ssh, joined(_text(ssh.read(_CA)), self._goal.trusted))
+    def carry_out(self, step: CaStep) -> None:
+        """Write the files of a phase, and reload the agents. They trust both CAs until the last phase."""
+
+        def change(host: str, ssh: Ssh) -> None:
+            bundle = self._goal.trusted
+            if step.phase is not CaPhase.DROP:
+                bundle = joined(_text(ssh.read(_CA)), bundle)
+            if step.phase is CaPhase.LEAF:
+                spec, both = MemberSpec.of(self._ctx.fleet, host), Reached(self._goal.ca, bundle)
+                ensure_certificate(self._ctx, ssh, spec, both, in_service=True, deadline=self._deadline)
+            else:
+                ssh.write(_CA, bundle, mode=0o644, owner=f"{paths.USER}:{paths.USER}")
             self._reload(ssh)
 
-        self._each(hosts, one)
-
-    def sign(self, hosts: Collection[str]) -> None:
-        def one(host: str, ssh: Ssh) -> None:
-            both = Reached(self._goal.ca, joined(_text(ssh.read(_CA)), self._goal.trusted))
-            spec = MemberSpec.of(self._ctx.fleet, host)
-            ensure_certificate(self._ctx, ssh, spec, both, in_service=True, deadline=self._deadline)
-            self._reload(ssh)
-
-        self._each(hosts, one)
-
-    def drop(self, hosts: Collection[str]) -> None:
-        def one(host: str, ssh: Ssh) -> None:
-            _write(ssh, self._goal.trusted)
-            self._reload(ssh)
-
-        self._each(hosts, one)
+        self._each(step.hosts, change)
 
     def reload(self, hosts: Collection[str]) -> set[str]:
         """Reload the agents. Return the hosts whose agent may not have loaded its new files."""
@@ -236,18 +225,9 @@ def _await_health(ctx: Context, api: ConsulApi, spec: MemberSpec, deadline: Dead
         refuse_full_disks(ctx, spec, ill)
         return Pending(f"not healthy: {', '.join(ill) or 'no leader'}")
 
-    wait_until(
-        f"the Consul servers of {spec.cluster} are healthy with the new certificates",
-        probe,
-        deadline=deadline,
-        next_step=continue_or_read_log(paths.UNIT, *sorted(spec.servers)),
-        host=spec.host,
-        passing=(ConsulSilent, ConsulRefused),
-    )
-
-
-def _write(ssh: Ssh, bundle: str) -> None:
-    ssh.write(_CA, bundle, mode=0o644, owner=f"{paths.USER}:{paths.USER}")
+    what = f"the Consul servers of {spec.cluster} are healthy with the new certificates"
+    logs = continue_or_read_log(paths.UNIT, *sorted(spec.servers))
+    await_consul(what, probe, deadline, host=spec.host, next_step=logs)
 
 
 def _text(content: bytes | None) -> str:
@@ -258,17 +238,12 @@ def _brief(error: MetalError) -> str:
     return f"{error.what} ({error.seen})" if error.seen else error.what
 
 
-@dataclass(frozen=True)
-class _Behind:
+class _Behind(NamedTuple):
     """Secrets of a host that differ from the wanted ones."""
 
     ca: bool
     gossip: bool
     acl: bool
-
-    @property
-    def anything(self) -> bool:
-        return self.ca or self.gossip or self.acl
 
 
 def rotate(ctx: Context, spec: MemberSpec, ssh: Ssh, files: LocalFiles) -> Reached:
@@ -280,13 +255,13 @@ def rotate(ctx: Context, spec: MemberSpec, ssh: Ssh, files: LocalFiles) -> Reach
     :raises ClusterError: a step took longer than the deadline `consul`.
     """
     goal = Reached.wanted(ctx, spec)
-    if not files.config or not _behind(ctx, spec, ssh).anything:
+    if not files.config or not any(_behind(ctx, spec, ssh)):
         return goal
     seconds = ctx.fleet.deadlines.consul * max(1, len(spec.servers))
     with cluster_lock("consul", spec.cluster, host=spec.host, deadline=ctx.run.deadline(seconds)):
         # Another host may have rotated the secrets while this one waited for the lock.
         behind = _behind(ctx, spec, ssh)
-        if not behind.anything:
+        if not any(behind):
             return goal
         deadline = ctx.run.deadline(ctx.fleet.deadlines.consul)
         if isinstance(find_leader(ctx, spec, deadline=deadline), Pending):
@@ -317,15 +292,14 @@ def retire(ctx: Context, spec: MemberSpec) -> tuple[str, ...]:
 
     :returns: hosts that still use old tokens; for them the old management token stays.
     """
-    goal = spec.wanted(ctx).acl
+    goal, *old = candidates(spec.wanted(ctx).acl, spec.identity.acl)
     if goal == 1:
         return ()
     with leader_api(ctx, spec, deadline=ctx.run.deadline(ctx.fleet.deadlines.consul), starts=True) as api:
         if not _old_management(ctx, spec, api):
             return ()
-        for number in candidates(goal, spec.identity.acl):
-            if number != goal:
-                remove_tokens(api, spec, _secrets(ctx, spec.cluster, number))
+        for number in old:
+            remove_tokens(api, spec, _secrets(ctx, spec.cluster, number))
         return retire_management(ctx, spec, api)
 
 

@@ -10,7 +10,7 @@ from typing import Any
 
 from metalswarm.advice import continue_or_read_log
 from metalswarm.consul import spec as paths
-from metalswarm.consul.api import UNKNOWN_TOKEN, ConsulApi, ConsulRefused, ConsulSilent, open_api
+from metalswarm.consul.api import UNKNOWN_TOKEN, ConsulApi, ConsulRefused, ConsulSilent, await_consul, open_api
 from metalswarm.consul.keys import AgentKeys
 from metalswarm.consul.plan import Keyring, KeyringVerb, keyring_step
 from metalswarm.consul.register import render_swarm_policy
@@ -222,15 +222,9 @@ def rotate_gossip(api: ConsulApi, key: str, *, host: str, deadline: Deadline) ->
         acts[step.verb]({"Key": step.key})
         return Pending(_DOING[step.verb])
 
-    wait_until(
-        "every Consul member has only the new gossip key",
-        probe,
-        deadline=deadline,
-        next_step=f"{continue_or_read_log(paths.UNIT, host)}. Until then both keys work",
-        interval=0.3,
-        host=host,
-        passing=(ConsulSilent, ConsulRefused),
-    )
+    what = "every Consul member has only the new gossip key"
+    next_step = f"{continue_or_read_log(paths.UNIT, host)}. Until then both keys work"
+    await_consul(what, probe, deadline, host=host, next_step=next_step, interval=0.3)
 
 
 def read_keyring(api: ConsulApi) -> Keyring:

@@ -15,7 +15,6 @@ from metalswarm.settings.spec import Fleet
 if TYPE_CHECKING:
     from metalswarm.consul.keys import AgentKeys
     from metalswarm.context import Context
-    from metalswarm.pki.authority import Authority
     from metalswarm.pki.secrets import ClusterSecrets
 
 
@@ -53,11 +52,9 @@ class MemberSpec:
         :raises KeyError: the host belongs to no cluster.
         """
         wanted = fleet.hosts[host]
-        if wanted.cluster is None:
+        if wanted.cluster is None or fleet.consul is None:
             raise KeyError(host)
         cluster = fleet.clusters[wanted.cluster]
-        if fleet.consul is None:
-            raise KeyError(host)
         return cls(
             host=host,
             access=wanted.access,
@@ -97,11 +94,6 @@ class MemberSpec:
         from metalswarm.consul.keys import AgentKeys
 
         return AgentKeys(ctx.credentials.seeds(), self.cluster, self.wanted(ctx), self.identity)
-
-    def authority(self, ctx: Context) -> Authority:
-        from metalswarm.pki.authority import Authority
-
-        return Authority.of(ctx.credentials.seeds(), self.cluster, self.identity.ca)
 
     def node_id(self, secrets: ClusterSecrets) -> str:
         """Return the Consul node ID. It stays the same after a reinstallation."""

@@ -9,7 +9,7 @@ from metalswarm.consul import spec as paths
 from metalswarm.consul.api import ConsulApi, ConsulRefused, ConsulSilent, open_api
 from metalswarm.consul.connect import reachable_hosts
 from metalswarm.consul.node_list import is_listed
-from metalswarm.consul.plan import ServerState, Voters
+from metalswarm.consul.plan import Voters
 from metalswarm.consul.register import CHECK_SECONDS, SERF_CHECK, SWARM_CHECK, line_key, old_line_key
 from metalswarm.consul.renew import certificate_end
 from metalswarm.consul.spec import MemberSpec
@@ -148,7 +148,7 @@ def refuse_foreign(ssh: Ssh, files: LocalFiles) -> None:
     )
 
 
-def observe_others(ctx: Context, spec: MemberSpec) -> dict[str, ServerState | None]:
+def observe_others(ctx: Context, spec: MemberSpec) -> dict[str, bool | None]:
     """Ask other hosts if the cluster exists already. None for those that do not answer in time.
 
     If only one server is wanted, every host of the cluster is asked, because there is no other server.
@@ -161,14 +161,14 @@ def observe_others(ctx: Context, spec: MemberSpec) -> dict[str, ServerState | No
     return in_parallel(lambda name: _formed(ctx, spec, name), names, limit=8)
 
 
-def _formed(ctx: Context, spec: MemberSpec, host: str) -> ServerState | None:
+def _formed(ctx: Context, spec: MemberSpec, host: str) -> bool | None:
     try:
         ssh = connect(ctx, host, _LOOK_SECONDS, is_quiet=True)
         files = observe_files(ssh)
         if files.formed or not files.active:
-            return ServerState(files.formed)
+            return files.formed
         with open_api(ssh, spec.keys(ctx), anonymous=True) as api:
-            return ServerState(bool(api.leader()))
+            return bool(api.leader())
     except HostError, ClusterError:
         return None
 

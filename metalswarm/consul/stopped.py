@@ -5,12 +5,9 @@ from collections.abc import Collection
 from metalswarm.consul import spec as paths
 from metalswarm.context import Context
 from metalswarm.errors import SILENT, HostError
-from metalswarm.host.connection import connect
+from metalswarm.host.connection import connect_quietly
 from metalswarm.host.service import observe_unit, start
 from metalswarm.ssh.session import Ssh
-
-# Time limit for one host, in seconds. A host that is off is not waited for.
-_LOOK_SECONDS = 8.0
 
 
 def start_stopped(ctx: Context, ssh: Ssh) -> bool:
@@ -38,7 +35,7 @@ def start_stopped_on(ctx: Context, hosts: Collection[str]) -> None:
     """
     for name in hosts:
         try:
-            ssh = connect(ctx, name, _LOOK_SECONDS, is_quiet=True)
+            ssh = connect_quietly(ctx, name)
         except HostError as error:
             if error.fault not in SILENT:
                 raise

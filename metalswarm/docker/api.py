@@ -96,18 +96,18 @@ class DockerApi:
 
     def version(self) -> str:
         """Return the engine's version."""
-        return str(self._object("GET", "/version")["Version"])
+        return str(self._object("/version")["Version"])
 
     def info(self) -> Mapping[str, Any]:
         """Return the engine's system information. `Swarm` has its swarm membership."""
-        return self._object("GET", "/info")
+        return self._object("/info")
 
     def swarm(self) -> Mapping[str, Any]:
         """Return the swarm's ID, spec and join tokens (secret).
 
         :raises EngineUnready: the engine is not a manager.
         """
-        return self._object("GET", "/swarm")
+        return self._object("/swarm")
 
     def swarm_labels(self) -> Mapping[str, str]:
         return part(self.swarm(), "Spec", "Labels")
@@ -136,7 +136,7 @@ class DockerApi:
 
     def unlock_key(self) -> str:
         """Return the key that the swarm's managers need after a restart; empty without autolock."""
-        return str(self._object("GET", "/swarm/unlockkey").get("UnlockKey") or "")
+        return str(self._object("/swarm/unlockkey").get("UnlockKey") or "")
 
     def swarm_unlock(self, key: str) -> None:
         """Give a locked manager its key."""
@@ -248,7 +248,7 @@ class DockerApi:
 
     def image_architecture(self, name: str) -> str:
         """Return Docker's name of an image's architecture; empty if the engine does not report one."""
-        return str(self._object("GET", f"/images/{name}/json").get("Architecture") or "")
+        return str(self._object(f"/images/{name}/json").get("Architecture") or "")
 
     def unnamed_images(self) -> list[str]:
         """Return the IDs of the images without a name."""
@@ -334,18 +334,18 @@ class DockerApi:
         ):
             yield client
 
-    def _object(self, method: str, path: str) -> Mapping[str, Any]:
-        found = self._call(method, path)
-        if not isinstance(found, dict):
+    def _object(self, path: str) -> Mapping[str, Any]:
+        body = self._call("GET", path)
+        if not isinstance(body, dict):
             raise EngineSilent(
-                f"unexpected answer to {method} {path}: not a JSON object", host=self.host, seen=str(found)[:200]
+                f"unexpected answer to GET {path}: not a JSON object", host=self.host, seen=str(body)[:200]
             )
-        return found
+        return body
 
     def _find(self, path: str) -> Mapping[str, Any] | None:
         """Return an object, or None if the engine does not have it."""
         try:
-            return self._object("GET", path)
+            return self._object(path)
         except EngineRefused as error:
             if error.status == 404:
                 return None

@@ -2,10 +2,8 @@
 
 import hashlib
 import json
-from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import asdict, dataclass, replace
-from types import TracebackType
 
 from metalswarm.actions import Action, Verb
 from metalswarm.advice import on_host, restart_docker
@@ -65,6 +63,7 @@ class Started:
     They are stored on the host after a successful start. After an interrupted run, the next run compares them and
     restarts the engine if they differ.
 
+    :ivar configuration, unit: SHA-256 of daemon.json and of the drop-in.
     :ivar refuses_hosts: the engine refuses the certificates of hosts.
     :ivar ahead: see :class:`EngineSpec`. It lets a refresh on any workstation find the change.
     """
@@ -76,15 +75,6 @@ class Started:
     authority: str
     refuses_hosts: bool = True
     ahead: bool = False
-
-    @classmethod
-    def of(cls, *, package: str, configuration: str, unit: str, certificate: str, authority: str) -> Started:
-        """Hash the contents of the files.
-
-        :param configuration: content of daemon.json.
-        :param unit: content of the drop-in.
-        """
-        return cls(package, _digest(configuration), _digest(unit), certificate, authority)
 
     def to_json(self) -> str:
         return json.dumps(asdict(self), indent=2, sort_keys=True) + "\n"
@@ -196,30 +186,22 @@ def _unmask(ctx: Context, ssh: Ssh) -> bool:
     return seen[paths.UNIT].up
 
 
-class _Working:
+class _Working(ExitStack):
     """Context that takes a running engine out of service once, before the first disruptive step. Not thread-safe.
 
     :ivar serves: the engine runs.
     """
 
     def __init__(self, serves: bool, disrupt: Disrupt) -> None:
+        super().__init__()
         self._disrupt = disrupt
-        self._stack = ExitStack()
         self._begun = False
         self.serves = serves
 
     def begin(self, why: str) -> None:
         if self.serves and not self._begun:
             self._begun = True
-            self._stack.enter_context(self._disrupt(why))
-
-    def __enter__(self) -> _Working:
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> bool | None:
-        return self._stack.__exit__(kind, error, trace)
+            self.enter_context(self._disrupt(why))
 
 
 def _configured(
@@ -236,10 +218,10 @@ def _configured(
     # They include the next CA. An engine reads CAs only at its start, so a rotation then needs one restart.
     for_users = trusted_for_users(seed, spec.authority_name, spec.ca)
     certificate, tls_files = _certificate(ssh, spec, authority, for_users, deadline)
-    now = Started.of(
+    now = Started(
         package=package,
-        configuration=configuration,
-        unit=unit,
+        configuration=_digest(configuration),
+        unit=_digest(unit),
         certificate=certificate.fingerprint,
         authority=authority.fingerprint,
     )
@@ -350,26 +332,16 @@ def _certificate(
 
 
 def _refuse_foreign(host: str, found: str | None, written: str | None, configuration: str) -> None:
-    foreign = foreign_keys(found, written, configuration)
-    if foreign:
-        raise PlanRefused(
-            f"{paths.DAEMON_JSON} has settings that Metalswarm would remove: {', '.join(foreign)}",
-            host=host,
-            next_step=_keep_or_drop(host, found or "", foreign),
-        )
-
-
-def _keep_or_drop(host: str, found: str, keys: Sequence[str]) -> str:
-    """Return the advice for a daemon.json with settings of somebody else.
-
-    :param keys: result of :func:`foreign_keys`.
-    """
-    drop = on_host(host, f"mv {paths.DAEMON_JSON} {paths.DAEMON_JSON}.old")
-    if any(key.startswith(("(", "hosts", "tls")) for key in keys):
-        return f"run {drop}, which sets them aside"
-    values = json.loads(found)
-    edits = [f"set `docker.daemon.{key}: {json.dumps(values[key])}` in the stack file" for key in keys]
-    return f"{', '.join(edits)}; or run {drop}, which sets them aside"
+    """Refuse to replace a daemon.json with settings of somebody else."""
+    if not (keys := foreign_keys(found, written, configuration)):
+        return
+    next_step = f"run {on_host(host, f'mv {paths.DAEMON_JSON} {paths.DAEMON_JSON}.old')}, which sets them aside"
+    if not any(key.startswith(("(", "hosts", "tls")) for key in keys):
+        values = json.loads(found or "")
+        edits = [f"set `docker.daemon.{key}: {json.dumps(values[key])}` in the stack file" for key in keys]
+        next_step = f"{', '.join(edits)}; or {next_step}"
+    what = f"{paths.DAEMON_JSON} has settings that Metalswarm would remove: {', '.join(keys)}"
+    raise PlanRefused(what, host=host, next_step=next_step)
 
 
 _FRAGMENT = """
@@ -400,12 +372,7 @@ def _answering(ssh: Ssh, deadline: Deadline) -> str:
         "the engine answers over its socket",
         probe,
         deadline=deadline,
-        fail=lambda late, seen: EngineSilent(
-            late,
-            host=ssh.access.host,
-            seen=seen,
-            next_step=restart_docker(ssh.access.host),
-        ),
+        fail=lambda late, seen: EngineSilent(late, seen=seen, next_step=restart_docker(ssh.access.host)),
         host=ssh.access.host,
         passing=(EngineSilent,),
     )

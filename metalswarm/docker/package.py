@@ -7,17 +7,17 @@ from pathlib import PurePosixPath
 from metalswarm.advice import on_host
 from metalswarm.context import Context
 from metalswarm.docker import spec as paths
-from metalswarm.docker.image_disk import place_images
 from metalswarm.docker.repository import PACKAGE, ensure_repository
 from metalswarm.docker.spec import TLS_PORT, EngineSpec
-from metalswarm.docker.store import ImageStore, chosen_store, major_version
+from metalswarm.docker.store import CONTAINERD_ROOT, ImageStore, chosen_store, major_version
 from metalswarm.errors import HostError, HostFault, PlanRefused
 from metalswarm.host.facts import read_release
 from metalswarm.host.package_managers import Apt, Dnf, packages_of
 from metalswarm.host.packages import Packages, WouldRemove
-from metalswarm.host.service import restart
+from metalswarm.host.script import HostScript
+from metalswarm.host.service import ensure_units, restart
 from metalswarm.ssh.session import Ssh
-from metalswarm.wait import Deadline
+from metalswarm.wait import Deadline, Run
 
 # Debian 13 has the `docker` command in a package of its own.
 _ALONG = {"docker.io": "docker-cli"}
@@ -59,7 +59,7 @@ def ensure_package(
         if is_new and isinstance(packages, Apt):
             ensure_recommended(ssh, packages, deadline())
         if is_new and chosen_store(spec.daemon, due, has_classic_data=False) is ImageStore.CONTAINERD:
-            place_images(ctx.run, ssh, spec.data_root)
+            _place_images(ctx.run, ssh, spec.data_root)
         if before:
             packages.download(spec.package, due, deadline(), along=along)
             # Some packages restart a running engine during their installation.
@@ -216,3 +216,37 @@ def ensure_recommended(ssh: Ssh, apt: Apt, deadline: Deadline) -> None:
     # Without it, Docker refuses to pull from public registries. A site with only a mirror may not have it.
     if not apt.installed("ca-certificates") and apt.available("ca-certificates", deadline):
         apt.ensure("ca-certificates", "*", deadline, pin=False)
+
+
+_NEEDS_MOUNT = HostScript.load(__package__, "image-disk.sh")
+_MOUNT_UNIT = "var-lib-containerd.mount"
+# Without the disk, the host boots and containerd does not start.
+_MOUNT = """\
+[Unit]
+Description=Container images on the disk of Docker's data
+RequiresMountsFor="{source}"
+Before=containerd.service
+
+[Mount]
+What={source}
+Where={target}
+Type=none
+Options=bind,nofail
+
+[Install]
+RequiredBy=containerd.service
+"""
+
+
+def _place_images(run: Run, ssh: Ssh, data_root: str) -> None:
+    """Mount a directory of `data_root` for containerd, if that is on another disk and containerd has no data yet.
+
+    The image store of containerd ignores `data-root`.
+    """
+    if not _NEEDS_MOUNT.run(ssh, data_root, CONTAINERD_ROOT):
+        return
+    source = f"{data_root.rstrip('/')}/containerd-root"
+    run.progress(f"{ssh.access.host}: mounting {source} at {CONTAINERD_ROOT}, so that images are on Docker's disk")
+    ssh.run(["install", "-d", "-m", "700", "--", source])
+    ensure_units(ssh, {_MOUNT_UNIT: _MOUNT.format(source=source, target=CONTAINERD_ROOT)}, enabled=[_MOUNT_UNIT])
+    ssh.run(["systemctl", "start", _MOUNT_UNIT])

@@ -28,12 +28,6 @@ def major_version(version: str) -> int:
     return int(number[0]) if number else 0
 
 
-def may_reach(pattern: str, major: int) -> bool:
-    """Return True if a value of `docker.version` allows this major version or a later one."""
-    first_part = pattern.split(":", 1)[-1].partition(".")[0]
-    return any(fnmatchcase(str(later), first_part) for later in range(major, 100))
-
-
 def store_in_use(info: Mapping[str, Any]) -> ImageStore:
     """Return the store of a running engine, from its `/info`."""
     driver_type = dict(info.get("DriverStatus") or ()).get("driver-type", "")
@@ -63,7 +57,8 @@ def may_use_containerd(daemon: Mapping[str, Any], pattern: str) -> bool:
     """Return True if a new engine with this value of `docker.version` may choose containerd's store."""
     if requested := requested_store(daemon):
         return requested is ImageStore.CONTAINERD
-    return may_reach(pattern, _CONTAINERD_BY_DEFAULT)
+    major = pattern.split(":", 1)[-1].partition(".")[0]
+    return any(fnmatchcase(str(later), major) for later in range(_CONTAINERD_BY_DEFAULT, 100))
 
 
 def store_left_by(old: Mapping[str, Any], new: Mapping[str, Any], version: str) -> ImageStore | None:

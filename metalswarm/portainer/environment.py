@@ -44,7 +44,7 @@ def ensure_environment(ctx: Context, cluster: str) -> None:
     if not server_in_service(ctx.fleet, spec):
         ctx.run.progress(f"{spec.name}: Portainer was not checked, because its host is out of service")
         return
-    _await_agents(ctx, spec)
+    _wait(ctx, spec, f"Portainer's agents run in {spec.name}", lambda: _starting_agents(ctx, spec) or "")
     register(ctx, cluster)
     if fault := _lasting_fault(ctx, spec):
         ctx.run.progress(f"{spec.name}: restarting Portainer's agents: {fault}")
@@ -67,10 +67,6 @@ def _lasting_fault(ctx: Context, cluster: ClusterSpec) -> str:
         return Pending(fault) if fault and not patience.passed else fault
 
     return _wait(ctx, cluster, f"Portainer's view of {cluster.name} is known", probe)
-
-
-def _await_agents(ctx: Context, cluster: ClusterSpec) -> None:
-    _wait(ctx, cluster, f"Portainer's agents run in {cluster.name}", lambda: _starting_agents(ctx, cluster) or "")
 
 
 def _await_repair(ctx: Context, cluster: ClusterSpec) -> None:

@@ -51,7 +51,7 @@ def server_in_service(fleet: Fleet, cluster: ClusterSpec) -> str | None:
 def serving_nodes(fleet: Fleet, cluster: ClusterSpec, nodes: Collection[Node]) -> list[Node]:
     """Return the nodes that must have an agent."""
     members = {host.name for host in fleet.members(cluster.id) if not host.hold}
-    return [node for node in nodes if node.host in members and node.ready and node.availability == "active"]
+    return [node for node in nodes if node.host in members and node.open]
 
 
 def compare_agents(agents: Collection[Agent], nodes: Collection[Node]) -> dict[str, str]:

@@ -1,10 +1,10 @@
-"""StackEngine driver: binary, key, system user, systemd unit, and the controller's HTTP API."""
+"""StackEngine on a host: binary, key, system user, systemd unit, and the controller's HTTP API."""
 
 import hashlib
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import replace
 from typing import Any
 from urllib.parse import quote
 
@@ -13,12 +13,12 @@ import httpx
 from metalswarm.advice import on_host
 from metalswarm.errors import ClusterError, PlanRefused
 from metalswarm.host.artifact import digest_of, fetch
-from metalswarm.host.data import DataFolder, record_data, refuse_lost_data
-from metalswarm.host.service import ensure_active, ensure_units, observe_unit, remove_unit, stop
+from metalswarm.host.data import DataFolder
+from metalswarm.host.service import ensure_active, ensure_units, observe_unit, remove_unit
 from metalswarm.logs.logged_http import LoggedClient
 from metalswarm.settings.spec import ManagerDriver
 from metalswarm.ssh.session import File, Ssh
-from metalswarm.stackengine.driver import Driver, ManagerApi, NodeSettings, RingNode, Running
+from metalswarm.stackengine.driver import NodeSettings, RingNode, Running
 from metalswarm.stackengine.spec import WEB_PAGE, WEB_PORT
 from metalswarm.wait import Deadline
 
@@ -30,19 +30,10 @@ USER = "stackengine"
 UNIT = "stackengine.service"
 EDITION = "/etc/metalswarm/stackengine.edition"
 LOADED_EDITION = "/run/stackengine/edition"
-_DATA = DataFolder(DATA, UNIT, record="/etc/metalswarm/stackengine.data", used=CONFIG)
+DATA_FOLDER = DataFolder(DATA, UNIT, record="/etc/metalswarm/stackengine.data", used=CONFIG)
 
 _KEY = re.compile(r'^ID="(.*)"$', re.MULTILINE)
 _ARGUMENTS = re.compile(r'^STACKENGINE_ARGS="(.*)"$', re.MULTILINE)
-
-
-@dataclass(frozen=True)
-class Arguments:
-    """Command line arguments of the controller."""
-
-    admin: bool
-    seed: str | None
-    bind: str
 
 
 def render_config(settings: NodeSettings) -> str:
@@ -62,7 +53,7 @@ def render_config(settings: NodeSettings) -> str:
     return f'ID="{escaped}"\nSTACKENGINE_ARGS="{" ".join(flags)}"\n'
 
 
-def parse_arguments(config: str) -> Arguments | None:
+def parse_arguments(config: str) -> Running | None:
     """Read the arguments from the output of :func:`render_config`; None for any other text."""
     found = _ARGUMENTS.search(config)
     if found is None:
@@ -70,7 +61,7 @@ def parse_arguments(config: str) -> Arguments | None:
     flags = dict(part.removeprefix("-").partition("=")[::2] for part in found[1].split())
     if "bind" not in flags:
         return None
-    return Arguments("admin" in flags, flags.get("join") or flags.get("mesh"), flags["bind"])
+    return Running("admin" in flags, flags.get("join") or flags.get("mesh"), flags["bind"])
 
 
 def parse_key(config: str) -> str | None:
@@ -132,68 +123,68 @@ id -nG "$user" | tr ' ' '\\n' | grep -qx docker || usermod --append --groups doc
 _CLEAR = 'rm -rf -- "$1" "$2"'
 
 
-class StackEngine:
-    """Driver for the vendor's installation interface: binary, flags, /etc/sysconfig and probe pages."""
-
-    def observe(self, ssh: Ssh) -> Running | None:
-        config = ssh.read(CONFIG)
-        arguments = parse_arguments(config.decode("utf-8", "replace")) if config is not None else None
-        if arguments is None:
-            return None
-        data = ssh.run(["test", "-e", DATA], check=False).rc == 0
-        return Running(arguments.admin, arguments.seed, arguments.bind, data)
-
-    def key_of(self, ssh: Ssh) -> str | None:
-        config = ssh.read(CONFIG)
-        return parse_key(config.decode("utf-8", "replace")) if config is not None else None
-
-    def refuse_lost_data(self, ssh: Ssh) -> None:
-        refuse_lost_data(ssh, _DATA)
-
-    def record_data(self, ssh: Ssh) -> None:
-        record_data(ssh, _DATA)
-
-    def ensure(self, ssh: Ssh, settings: NodeSettings, *, deadline: Deadline) -> bool:
-        ssh.script(_USER, USER, DATA)
-        digest = digest_of(ssh, settings.artifact)
-        fetch(ssh, settings.artifact.url, digest, BINARY, 0o755)
-        # The download has its own time limit, so the start gets its full time from now.
-        deadline = deadline.run.deadline(deadline.seconds)
-        config, unit = render_config(settings), render_unit()
-        edition = edition_of(config, unit, digest)
-        ensure_units(ssh, {UNIT: unit}, [File(EDITION, edition, 0o644), File(CONFIG, config, 0o600)])
-        up = observe_unit(ssh, UNIT).up
-        loaded = ssh.read(LOADED_EDITION) if up else None
-        return ensure_active(ssh, UNIT, deadline=deadline, restarted=loaded != edition.encode())
-
-    def stop(self, ssh: Ssh, *, deadline: Deadline) -> None:
-        stop(ssh, UNIT, deadline=deadline)
-
-    def clear(self, ssh: Ssh, *, deadline: Deadline) -> None:
-        remove_unit(ssh, UNIT, deadline=deadline)
-        for path in (CONFIG, EDITION, _DATA.record):
-            ssh.remove(path)
-        ssh.script(_CLEAR, DATA, LOG_FOLDER)
-
-    @contextmanager
-    def open(self, ssh: Ssh, key: str) -> Iterator[ManagerApi]:
-        # Through the SSH connection to the loopback port, so the key is never sent unencrypted.
-        with (
-            ssh.tunnel_port(WEB_PORT) as socket,
-            LoggedClient(
-                ssh.access.host,
-                transport=httpx.HTTPTransport(uds=str(socket)),
-                base_url=f"http://localhost:{WEB_PORT}",
-                headers={"Authorization": f"Bearer {key.strip()}"},
-                timeout=_SECONDS,
-                trust_env=False,
-            ) as client,
-        ):
-            yield _Api(ssh.access.host, client)
+def observe_settings(ssh: Ssh) -> Running | None:
+    """Return the node's settings on the host, or None if it is not installed."""
+    config = ssh.read(CONFIG)
+    arguments = parse_arguments(config.decode("utf-8", "replace")) if config is not None else None
+    if arguments is None:
+        return None
+    data = ssh.run(["test", "-e", DATA], check=False).rc == 0
+    return replace(arguments, has_data=data)
 
 
-def driver_for(kind: ManagerDriver) -> Driver:
-    """Return the driver of the given kind.
+def read_key(ssh: Ssh) -> str | None:
+    """Return the key (secret) from the node's configuration, or None."""
+    config = ssh.read(CONFIG)
+    return parse_key(config.decode("utf-8", "replace")) if config is not None else None
+
+
+def install_node(ssh: Ssh, settings: NodeSettings, *, deadline: Deadline) -> bool:
+    """Install, configure and start the node. Return True if it was started or restarted.
+
+    :param deadline: for the start; its time begins after the download.
+    """
+    ssh.script(_USER, USER, DATA)
+    digest = digest_of(ssh, settings.artifact)
+    fetch(ssh, settings.artifact.url, digest, BINARY, 0o755)
+    # The download has its own time limit, so the start gets its full time from now.
+    deadline = deadline.run.deadline(deadline.seconds)
+    config, unit = render_config(settings), render_unit()
+    edition = edition_of(config, unit, digest)
+    ensure_units(ssh, {UNIT: unit}, [File(EDITION, edition, 0o644), File(CONFIG, config, 0o600)])
+    up = observe_unit(ssh, UNIT).up
+    loaded = ssh.read(LOADED_EDITION) if up else None
+    return ensure_active(ssh, UNIT, deadline=deadline, restarted=loaded != edition.encode())
+
+
+def clear_node(ssh: Ssh, *, deadline: Deadline) -> None:
+    """Stop the node, and delete its key, configuration and data."""
+    remove_unit(ssh, UNIT, deadline=deadline)
+    for path in (CONFIG, EDITION, DATA_FOLDER.record):
+        ssh.remove(path)
+    ssh.script(_CLEAR, DATA, LOG_FOLDER)
+
+
+@contextmanager
+def open_api(ssh: Ssh, key: str) -> Iterator[ManagerApi]:
+    """Connect to the API of the host's node."""
+    # Through the SSH connection to the loopback port, so the key is never sent unencrypted.
+    with (
+        ssh.tunnel_port(WEB_PORT) as socket,
+        LoggedClient(
+            ssh.access.host,
+            transport=httpx.HTTPTransport(uds=str(socket)),
+            base_url=f"http://localhost:{WEB_PORT}",
+            headers={"Authorization": f"Bearer {key.strip()}"},
+            timeout=_SECONDS,
+            trust_env=False,
+        ) as client,
+    ):
+        yield ManagerApi(ssh.access.host, client)
+
+
+def require_stackengine(kind: ManagerDriver) -> None:
+    """Refuse a setting `manager.driver` that has no node on the hosts.
 
     :raises PlanRefused: `none` installs nothing.
     """
@@ -202,22 +193,23 @@ def driver_for(kind: ManagerDriver) -> Driver:
             f"driver {kind.value!r} installs no container manager",
             next_step=f"set `manager.driver: {ManagerDriver.STACKENGINE}` of the cluster in the stack file",
         )
-    return StackEngine()
 
 
-class _Api:
-    """Client for the controller's API on one host."""
+class ManagerApi:
+    """Client for the controller's API on one host. Its calls raise :class:`ClusterError`."""
 
     def __init__(self, host: str, client: httpx.Client) -> None:
         self._host = host
         self._client = client
 
     def version(self) -> str:
+        """Return the version from the probe pages. Raises an error if the node does not serve yet."""
         version = self._text("/version", "Release")
         self._text(WEB_PAGE, "StackEngine Controller")
         return version.strip()
 
     def nodes(self) -> tuple[RingNode, ...]:
+        """Return all nodes that this node knows, including itself."""
         rows: list[dict[str, Any]] = self._call("GET", "/api/nodes").json()
         return tuple(
             RingNode(
@@ -231,9 +223,11 @@ class _Api:
         )
 
     def enter(self, key: str, *, use: bool) -> None:
+        """Make the running node accept another key. With `use`, it also sends that key to other nodes."""
         self._call("PUT", "/api/licence", body={"key": key.strip(), "use": use})
 
     def remove(self, name: str) -> bool:
+        """Deregister another node from the whole ring. Return False if it was not registered."""
         return self._call("DELETE", f"/api/nodes/{quote(name, safe='')}", ok=(200, 404)).status_code == 200
 
     def _text(self, path: str, word: str) -> str:

@@ -1,15 +1,11 @@
-"""Interface of container manager drivers (`manager.driver`), and the rules for joining and leaving a ring."""
+"""Settings of a container manager's node, and the rules for joining and leaving a ring. No I/O."""
 
 import zlib
 from collections.abc import Collection, Mapping
-from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
-from typing import Protocol
 
 from metalswarm.cluster.verdict import Refuse, Wait
 from metalswarm.settings.sections.artifact import Artifact
-from metalswarm.ssh.session import Ssh
-from metalswarm.wait import Deadline
 
 
 @dataclass(frozen=True)
@@ -38,7 +34,7 @@ class Running:
     admin: bool
     seed: str | None
     bind: str
-    has_data: bool
+    has_data: bool = False
 
 
 @dataclass(frozen=True)
@@ -54,53 +50,6 @@ class RingNode:
     admin: bool
     active: bool
     registered_with: str
-
-
-class ManagerApi(Protocol):
-    """API client of one node, valid inside the context manager. Raises :class:`metalswarm.errors.ClusterError`."""
-
-    def version(self) -> str:
-        """Return the version from the probe pages. Raises an error if the node does not serve yet."""
-
-    def nodes(self) -> tuple[RingNode, ...]:
-        """Return all nodes that this node knows, including itself."""
-
-    def enter(self, key: str, *, use: bool) -> None:
-        """Make the running node accept another key. With `use`, it also sends that key to other nodes."""
-
-    def remove(self, name: str) -> bool:
-        """Deregister another node from the whole ring. Return False if it was not registered."""
-
-
-class Driver(Protocol):
-    """Driver for one kind of container manager. All methods are idempotent."""
-
-    def observe(self, ssh: Ssh) -> Running | None:
-        """Return the node's settings on the host, or None if it is not installed."""
-
-    def key_of(self, ssh: Ssh) -> str | None:
-        """Return the key (secret) from the node's configuration, or None."""
-
-    def refuse_lost_data(self, ssh: Ssh) -> None:
-        """Refuse to continue if the node's data is gone. See :func:`metalswarm.host.data.refuse_lost_data`."""
-
-    def record_data(self, ssh: Ssh) -> None:
-        """Record that the host has the node's data now."""
-
-    def ensure(self, ssh: Ssh, settings: NodeSettings, *, deadline: Deadline) -> bool:
-        """Install, configure and start the node. Return True if it was started or restarted.
-
-        :param deadline: for the start; its time begins after the download.
-        """
-
-    def stop(self, ssh: Ssh, *, deadline: Deadline) -> None:
-        """Stop the node permanently. It stays registered."""
-
-    def clear(self, ssh: Ssh, *, deadline: Deadline) -> None:
-        """Stop the node, and delete its key, configuration and data."""
-
-    def open(self, ssh: Ssh, key: str) -> AbstractContextManager[ManagerApi]:
-        """Connect to the API of the host's node."""
 
 
 @dataclass(frozen=True)

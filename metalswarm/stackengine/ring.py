@@ -1,12 +1,12 @@
 """Status, record and key changes of a container manager's ring."""
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 
 from metalswarm.cluster.rollout_state.slots import FailedHosts
 from metalswarm.consul.api import ConsulApi
-from metalswarm.consul.connect import leader_api
+from metalswarm.consul.connect import leader_api, reachable_hosts
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError
@@ -14,8 +14,8 @@ from metalswarm.host.connection import connect
 from metalswarm.parallel import in_parallel
 from metalswarm.pki.secrets import fingerprint
 from metalswarm.ssh.session import Ssh
-from metalswarm.stackengine.api import driver_for
-from metalswarm.stackengine.driver import Driver, ManagerApi, RingNode
+from metalswarm.stackengine.api import ManagerApi, observe_settings, open_api, read_key, require_stackengine
+from metalswarm.stackengine.driver import RingNode
 from metalswarm.stackengine.spec import ManagerNodeSpec
 from metalswarm.wait import LOOK_SECONDS, Deadline, Pending, wait_until
 
@@ -27,27 +27,21 @@ START_RING = "run `pulumi up --refresh`, which starts the container managers tha
 _LOOK_SECONDS = 8.0
 
 
-def dialable(ctx: Context, names: Collection[str]) -> list[str]:
-    """Return the names that are in the inventory and neither on hold nor lost, sorted."""
-    known = [(name, ctx.fleet.facts(name)) for name in sorted(names)]
-    return [name for name, facts in known if facts is not None and facts.hold is None and not facts.lost]
-
-
 def wanted_admins(ctx: Context, cluster: str) -> list[str]:
     """Return the ring members from the settings that are neither on hold nor lost. Empty for a removed cluster."""
     spec = ctx.fleet.clusters.get(cluster)
-    return dialable(ctx, spec.container_managers) if spec is not None else []
+    return reachable_hosts(ctx, sorted(spec.container_managers)) if spec is not None else []
 
 
 @contextmanager
-def node_api(ctx: Context, driver: Driver, host: str, key: str, *, deadline: Deadline) -> Iterator[ManagerApi]:
+def node_api(ctx: Context, host: str, key: str, *, deadline: Deadline) -> Iterator[ManagerApi]:
     ssh = ctx.ssh.connect(ctx.access(host), deadline=deadline)
-    with driver.open(ssh, key) as api:
+    with open_api(ssh, key) as api:
         yield api
 
 
 def observe_ring(
-    ctx: Context, driver: Driver, names: Collection[str], key: str, *, deadline: Deadline
+    ctx: Context, names: Collection[str], key: str, *, deadline: Deadline
 ) -> tuple[dict[str, tuple[RingNode, ...]], list[str]]:
     """Ask each host for the nodes that it knows.
 
@@ -57,7 +51,7 @@ def observe_ring(
     failures: list[str] = []
     for name in names:
         try:
-            with node_api(ctx, driver, name, key, deadline=deadline.look(_LOOK_SECONDS)) as api:
+            with node_api(ctx, name, key, deadline=deadline.look(_LOOK_SECONDS)) as api:
                 nodes = api.nodes()
         except (HostError, ClusterError) as error:
             failures.append(f"{name}: {error.what}" + (f" ({error.seen})" if error.seen else ""))
@@ -122,13 +116,13 @@ def observe_manager_node(ctx: Context, spec: ManagerNodeSpec) -> ManagerNodeStat
 
     :raises HostError: the host cannot be reached.
     """
-    driver = driver_for(spec.driver)
+    require_stackengine(spec.driver)
     ssh = ctx.ssh.connect(spec.access, deadline=ctx.run.deadline(LOOK_SECONDS))
-    running = driver.observe(ssh)
+    running = observe_settings(ssh)
     if running is None:
         return ManagerNodeStatus(spec.host, installed=False)
     try:
-        with driver.open(ssh, ctx.credentials.manager_key(spec.key)) as api:
+        with open_api(ssh, ctx.credentials.manager_key(spec.key)) as api:
             version, nodes = api.version(), api.nodes()
     except ClusterError:
         return ManagerNodeStatus(spec.host, installed=True, admin=running.admin)
@@ -148,12 +142,12 @@ def read_nodes(ctx: Context, cluster: str) -> dict[str, RingNode]:
     :raises ClusterError, HostError: none answers; the error of the first one.
     """
     manager = ctx.fleet.clusters[cluster].manager
-    driver = driver_for(manager.driver)
+    require_stackengine(manager.driver)
     key = ctx.credentials.manager_key(manager.key)
     failed: ClusterError | HostError | None = None
     for name in wanted_admins(ctx, cluster):
         try:
-            with node_api(ctx, driver, name, key, deadline=ctx.run.deadline(LOOK_SECONDS)) as api:
+            with node_api(ctx, name, key, deadline=ctx.run.deadline(LOOK_SECONDS)) as api:
                 return {node.name: node for node in api.nodes()}
         except (ClusterError, HostError) as error:
             failed = failed or error
@@ -162,40 +156,30 @@ def read_nodes(ctx: Context, cluster: str) -> dict[str, RingNode]:
     return {}
 
 
-@dataclass(frozen=True)
-class RingResult:
-    """Complete ring.
+def wait_formed(ctx: Context, cluster: str) -> tuple[str, ...]:
+    """Wait until every wanted ring member sees all others as active, and return their names.
 
-    :ivar admins: host names, sorted.
-    """
-
-    cluster: str
-    admins: tuple[str, ...]
-
-
-def wait_formed(ctx: Context, cluster: str) -> RingResult:
-    """Wait until every wanted ring member sees all others as active. Return at once for a driver without nodes.
-
-    Ring members on hold are ignored.
+    Ring members on hold are ignored. A driver without nodes has none.
 
     :raises ClusterError: not within the deadline `manager` for each, or a missing ring member has failed.
     """
     manager = ctx.fleet.clusters[cluster].manager
     if not manager.driver.on_hosts:
-        return RingResult(cluster, ())
-    driver, key = driver_for(manager.driver), ctx.credentials.manager_key(manager.key)
+        return ()
+    require_stackengine(manager.driver)
+    key = ctx.credentials.manager_key(manager.key)
     wanted = wanted_admins(ctx, cluster)
     # The ring members start one after the other.
     deadline = ctx.run.deadline(ctx.fleet.deadlines.manager * len(wanted))
     failures = FailedHosts(f"the ring of {cluster}", ctx.slots, ctx.run.clock)
 
-    def probe() -> RingResult | Pending:
-        ring, missing = observe_ring(ctx, driver, wanted, key, deadline=deadline)
+    def probe() -> tuple[str, ...] | Pending:
+        ring, missing = observe_ring(ctx, wanted, key, deadline=deadline)
         failures.among(name for name in wanted if name not in ring)
         for name, nodes in ring.items():
             active = {node.name for node in nodes if node.admin and node.active}
             missing += [f"{name} does not see {other}" for other in wanted if other not in active]
-        return Pending("; ".join(missing)) if missing else RingResult(cluster, tuple(wanted))
+        return Pending("; ".join(missing)) if missing else tuple(wanted)
 
     return wait_until(
         f"the ring of {cluster} is formed",
@@ -210,13 +194,13 @@ def wait_formed(ctx: Context, cluster: str) -> RingResult:
 _moved: dict[tuple[str, str], str] = {}
 
 
-def needs_rekey(driver: Driver, ssh: Ssh, key: str) -> bool:
+def needs_rekey(ssh: Ssh, key: str) -> bool:
     """Return True if the host's node has another key."""
-    found = driver.key_of(ssh)
+    found = read_key(ssh)
     return found is not None and found != key.strip()
 
 
-def rekey(ctx: Context, driver: Driver, spec: ManagerNodeSpec, key: str) -> None:
+def rekey(ctx: Context, spec: ManagerNodeSpec, key: str) -> None:
     """Make every running node accept `key`, then use it, without restarts.
 
     The caller must hold the ring's cluster lock. Stopped nodes get the key in their own next update.
@@ -227,11 +211,11 @@ def rekey(ctx: Context, driver: Driver, spec: ManagerNodeSpec, key: str) -> None
     if _moved.get(ring) == fingerprint(key):
         return
     deadline = ctx.run.deadline(ctx.fleet.deadlines.manager)
-    cluster = ctx.fleet.clusters[spec.cluster]
-    move = _Move(ctx, driver, key)
+    hosts = reachable_hosts(ctx, sorted(ctx.fleet.clusters[spec.cluster].hosts))
+    move = _Move(ctx, key)
 
     def accepted() -> bool | Pending:
-        accepting = move.enter(dialable(ctx, cluster.hosts), use=False)
+        accepting = move.enter(hosts, use=False)
         missing = sorted(move.active - accepting)
         return Pending(f"active without the new key: {', '.join(missing)} ({move.failures})") if missing else True
 
@@ -243,7 +227,7 @@ def rekey(ctx: Context, driver: Driver, spec: ManagerNodeSpec, key: str) -> None
         host=spec.host,
     )
     ctx.run.progress(f"{spec.host}: every running container manager of {spec.cluster} accepts the new key")
-    move.enter(dialable(ctx, cluster.hosts), use=True)
+    move.enter(hosts, use=True)
     _moved[ring] = fingerprint(key)
 
 
@@ -253,9 +237,8 @@ class _Move:
     :ivar active: names of the nodes that were active in the last round.
     """
 
-    def __init__(self, ctx: Context, driver: Driver, key: str) -> None:
+    def __init__(self, ctx: Context, key: str) -> None:
         self._ctx = ctx
-        self._driver = driver
         self._key = key
         self._failures: dict[str, str] = {}
         self.active: frozenset[str] = frozenset()
@@ -270,13 +253,9 @@ class _Move:
         active: set[str] = set()
         self._failures = {}
 
-        def enter(api: ManagerApi) -> tuple[RingNode, ...]:
-            api.enter(self._key, use=use)
-            return api.nodes()
-
         def one(host: str) -> None:
             try:
-                nodes = self._through(connect(self._ctx, host, _LOOK_SECONDS), enter)
+                nodes = _enter_key(connect(self._ctx, host, _LOOK_SECONDS), self._key, use=use)
             except (HostError, ClusterError) as error:
                 self._failures[host] = error.what
                 return
@@ -287,17 +266,22 @@ class _Move:
         self.active = frozenset(active)
         return accepted
 
-    def _through(self, ssh: Ssh, call: Callable[[ManagerApi], tuple[RingNode, ...]]) -> tuple[RingNode, ...]:
-        """Call the API with the new key, then with the old one from the host's configuration.
 
-        A node that restarted after the key change accepts only the new key.
-        """
-        own = self._driver.key_of(ssh)
-        try:
-            with self._driver.open(ssh, self._key) as api:
-                return call(api)
-        except ClusterError:
-            if own is None or own == self._key.strip():
-                raise
-        with self._driver.open(ssh, own) as api:
-            return call(api)
+def _enter_key(ssh: Ssh, key: str, *, use: bool) -> tuple[RingNode, ...]:
+    """Enter the key, and return the node's list. Log in with the new key, then with the one in the configuration.
+
+    A node that restarted after the key change accepts only the new key.
+    """
+
+    def enter(login: str) -> tuple[RingNode, ...]:
+        with open_api(ssh, login) as api:
+            api.enter(key, use=use)
+            return api.nodes()
+
+    own = read_key(ssh)
+    try:
+        return enter(key)
+    except ClusterError:
+        if own is None or own == key.strip():
+            raise
+    return enter(own)

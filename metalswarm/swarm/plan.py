@@ -6,7 +6,7 @@ from enum import StrEnum
 from metalswarm.advice import on_host, restart_docker
 from metalswarm.cluster.quorum import may_remove
 from metalswarm.cluster.verdict import Keep, Refuse, Wait
-from metalswarm.model.node import Role
+from metalswarm.model.node import Node, Role
 
 # An engine that is in error for longer than this does not recover. Before that it restarts its swarm node itself, first
 # after 0.2 s, then with doubled delays (moby, daemon/cluster/noderunner.go).
@@ -257,21 +257,6 @@ def _place(state: JoinState, swarm: str) -> JoinMove:
 
 
 @dataclass(frozen=True)
-class ListedNode:
-    """Entry of this host in the recorded swarm's node list.
-
-    :ivar role: manager if it has a vote in Raft.
-    :ivar down: the managers report it as down.
-    :ivar drained: its availability is `drain`.
-    """
-
-    id: str
-    role: Role
-    down: bool
-    drained: bool
-
-
-@dataclass(frozen=True)
 class LeaveState:
     """Input for the steps of a removal.
 
@@ -294,7 +279,7 @@ class LeaveState:
     state: LocalState | None
     node_id: str | None
     in_cluster: bool
-    listed: tuple[ListedNode, ...]
+    listed: tuple[Node, ...]
     managers: tuple[str, ...]
     reachable: tuple[str, ...]
     emptied: bool = False
@@ -342,7 +327,8 @@ def plan_leave(state: LeaveState) -> tuple[LeaveStep, ...] | Wait:
     # Old entries first: a dead voter among them reduces the majority that the demotion of the live node needs.
     for node in sorted(state.listed, key=lambda node: (node.id == state.node_id, node.id)):
         is_live = node.id == state.node_id and _is_in(state)
-        if node.role is Role.MANAGER:
+        # A node without a vote can be removed, not demoted (swarmkit, manager/controlapi/node.go).
+        if node.voter:
             if not may_remove(alive, up, (node.id,)):
                 return Wait(_narrow(node.id, alive, up))
             alive = [manager for manager in alive if manager != node.id]
@@ -363,25 +349,25 @@ def _is_in(state: LeaveState) -> bool:
     return not state.dead and state.in_cluster and state.state not in (None, LocalState.INACTIVE)
 
 
-def _part(node: ListedNode, state: LeaveState) -> list[LeaveStep]:
+def _part(node: Node, state: LeaveState) -> list[LeaveStep]:
     """Return the steps for a live node. It is drained before its demotion, so a stuck drain costs no manager."""
     steps = []
     # The managers list the tasks of a dead or broken node for a day. A drain cannot move them.
     if not (node.down or state.state is LocalState.ERROR or state.emptied):
         steps = [] if node.drained else [LeaveStep(LeaveAct.DRAIN, node.id)]
         steps.append(LeaveStep(LeaveAct.AWAIT_EMPTY, node.id))
-    if node.role is Role.MANAGER:
+    if node.voter:
         steps += [LeaveStep(LeaveAct.DEMOTE, node.id), LeaveStep(LeaveAct.AWAIT_WORKER, node.id)]
     return [*steps, LeaveStep(LeaveAct.LEAVE, None)]
 
 
-def _evict(node: ListedNode, state: LeaveState) -> list[LeaveStep]:
+def _evict(node: Node, state: LeaveState) -> list[LeaveStep]:
     """Return the steps for a dead node.
 
     If its power may be on, a manager keeps its vote until Consul reports it as down.
     """
     down = [] if node.down else [LeaveStep(LeaveAct.AWAIT_DOWN, node.id)]
-    if node.role is not Role.MANAGER:
+    if not node.voter:
         return down
     vote = LeaveStep(LeaveAct.DEMOTE, node.id)
     if state.proven or not state.dead:

@@ -17,17 +17,13 @@ from metalswarm.settings.sections.swarm import Identity
 from metalswarm.swarm.plan import BirthRecord
 
 
-def record_key(cluster: str) -> str:
-    return f"metalswarm/{cluster}/swarm"
-
-
 class ConsulRecord:
     """Swarm record of one cluster. A write fails if another client changed the record since it was read."""
 
     def __init__(self, api: ConsulApi, cluster: str) -> None:
         self._api = api
         self._cluster = cluster
-        self._key = record_key(cluster)
+        self._key = f"metalswarm/{cluster}/swarm"
         self._images = f"metalswarm/{cluster}/images/"
 
     def read(self) -> BirthRecord | None:
@@ -169,6 +165,7 @@ class ReachedRecord:
         return self._ask(lambda record: record.checks(host))
 
     def publish_checks(self) -> None:
+        """Ask the new agent of a joining host to report its checks now. If it does not answer, it reports later."""
         with suppress(HostError, ClusterError), self._own_api() as api:
             publish_service(api)
 
@@ -183,7 +180,7 @@ class ReachedRecord:
             return self._ask_others(call)
         try:
             with self._own_api() as api:
-                return call(self._record(api))
+                return call(ConsulRecord(api, self._cluster))
         except HostError, ClusterError:
             if not self._timeout:
                 raise
@@ -205,7 +202,4 @@ class ReachedRecord:
             deadline=self._ctx.run.deadline(self._timeout or self._ctx.fleet.deadlines.evict),
             starts=True,
         ) as api:
-            return call(self._record(api))
-
-    def _record(self, api: ConsulApi) -> ConsulRecord:
-        return ConsulRecord(api, self._cluster)
+            return call(ConsulRecord(api, self._cluster))

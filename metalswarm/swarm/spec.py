@@ -1,9 +1,8 @@
 """Spec, result and status of a swarm node, and its labels."""
 
 import ipaddress
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Protocol
 
 from metalswarm.errors import PlanRefused
 from metalswarm.model.labels import DRAINED_LABEL, HOST_LABEL, KEYS_LABEL
@@ -12,7 +11,6 @@ from metalswarm.settings.access import Access
 from metalswarm.settings.codec import LOCAL
 from metalswarm.settings.sections.swarm import Identity, SwarmSpec
 from metalswarm.settings.spec import EngineRule, Fleet, OnStuck
-from metalswarm.swarm.plan import BirthRecord
 
 
 @dataclass(frozen=True)
@@ -167,35 +165,6 @@ class NodeStatus:
 def may_displace_tasks(difference: str) -> bool:
     """Return True if the repair of a node's difference from the settings may stop its tasks."""
     return difference.startswith("changed labels") or difference.endswith("wanted drain")
-
-
-class SwarmRecord(Protocol):
-    """Record of a cluster's swarm; :mod:`metalswarm.swarm.record` stores it in Consul.
-
-    Each write names the record that was read before. If another client changed the record meanwhile, the write returns
-    False and changes nothing.
-    """
-
-    def read(self) -> BirthRecord | None:
-        """Return the current record, or None if no swarm was ever initialized."""
-
-    def claim(self, host: str, *, replacing: BirthRecord | None) -> bool:
-        """Record that `host` initializes the swarm."""
-
-    def complete(self, host: str, swarm: str, *, replacing: BirthRecord | None) -> bool:
-        """Record the ID of the swarm on `host`."""
-
-    def checks(self, host: str) -> Mapping[str, str]:
-        """Return the states of the host's checks in Consul by their IDs. Empty for an unknown host."""
-
-    def publish_checks(self) -> None:
-        """Ask the new agent of a joining host to report its checks now. If it does not answer, it reports later."""
-
-    def forget(self, *, replacing: BirthRecord) -> bool:
-        """Delete the record after its swarm has ended."""
-
-    def images(self) -> Mapping[str, Collection[str]]:
-        """Return the IDs of the images that every host gets when it joins, by name."""
 
 
 def wanted_labels(wanted: Mapping[str, str], host: str) -> dict[str, str]:

@@ -56,7 +56,7 @@ def formed(members: Members) -> Members:
     members.prefer_wal("n3")
     reports = members.together(lambda ctx, name: ensure_member(ctx, members.consul(name)), SERVERS)
     assert [report.version for report in reports] == [CONSUL_VERSION] * 3
-    assert wait_formed(members.ctx, "blue").voters == ("n1", "n2", "n3")
+    assert wait_formed(members.ctx, "blue") == ("n1", "n2", "n3")
     ensure_member(members.ctx, members.consul("n4"))
     return members
 
@@ -199,7 +199,7 @@ def test_a_server_with_a_full_disk_is_unhealthy_and_no_other_one_may_stop(formed
             gate.blocks_quorum(View("", ()))
     finally:
         host.clear_faults()
-    assert wait_formed(formed.ctx, "blue").voters == ("n1", "n2", "n3")
+    assert wait_formed(formed.ctx, "blue") == ("n1", "n2", "n3")
 
 
 @pytest.mark.parametrize(
@@ -226,7 +226,7 @@ systemctl start consul
     # As a failing agent sometimes leaves it.
     ssh.script("systemctl stop consul; truncate --no-create --size 0 /var/lib/consul/server_metadata.json")
     ssh.script(advised(refused.value))
-    assert wait_formed(formed.ctx, "blue").voters == ("n1", "n2", "n3")
+    assert wait_formed(formed.ctx, "blue") == ("n1", "n2", "n3")
     ensure_member(formed.ctx, replace(formed.consul(name), known=True))
     with member_api(formed.ctx, formed.consul(name), name, deadline=formed.run.deadline(30)) as api:
         assert base64.b64decode(api.get("kv/orders", stale="")[0]["Value"]) == b"42"
@@ -246,7 +246,7 @@ def test_servers_that_got_fewer_since_the_preview_keep_the_one_that_was_to_go(fo
     assert "n2 must be a healthy voter first" in str(refused.value)
     formed.ssh("n2").run(["systemctl", "enable", "--now", "consul"])
     formed.want(SERVERS, ["n4"])
-    assert wait_formed(formed.ctx, "blue").voters == ("n1", "n2", "n3"), "nothing was lost"
+    assert wait_formed(formed.ctx, "blue") == ("n1", "n2", "n3"), "nothing was lost"
 
 
 def test_servers_leave_one_by_one_never_the_last_and_come_back(formed: Members) -> None:
@@ -255,19 +255,19 @@ def test_servers_leave_one_by_one_never_the_last_and_come_back(formed: Members) 
     # A server that is to be a client steps down in place.
     reports = formed.together(lambda ctx, name: ensure_member(ctx, formed.consul(name)), ["n2", "n3"])
     assert not any(report.server for report in reports)
-    within(60, lambda: wait_formed(formed.ctx, "blue").voters == ("n1",))
+    within(60, lambda: wait_formed(formed.ctx, "blue") == ("n1",))
     with pytest.raises(PlanRefused, match="no other Consul server can be asked"):
         remove_member(formed.ctx, formed.consul("n1"), destroying_cluster=False)
     formed.want(SERVERS, ["n4"])
     formed.together(lambda ctx, name: ensure_member(ctx, formed.consul(name)), ["n2", "n3"])
-    assert wait_formed(formed.ctx, "blue").voters == ("n1", "n2", "n3")
+    assert wait_formed(formed.ctx, "blue") == ("n1", "n2", "n3")
     assert observe_member(formed.ctx, old).voter
 
 
 @pytest.fixture(scope="module")
 def ring(formed: Members) -> Members:
     formed.together(lambda ctx, name: ensure_manager_node(ctx, formed.manager(name)), SERVERS)
-    assert ring_formed(formed.ctx, "blue").admins == ("n1", "n2", "n3")
+    assert ring_formed(formed.ctx, "blue") == ("n1", "n2", "n3")
     ensure_manager_node(formed.ctx, formed.manager("n4"))
     return formed
 
@@ -335,13 +335,13 @@ def test_a_founder_that_is_reinstalled_joins_its_own_ring(ring: Members) -> None
     again = read_nodes(ring.ctx, "blue")
     assert sorted(again) == [*SERVERS, "n4"]
     assert again[founder].registered_with != founder
-    assert ring_formed(ring.ctx, "blue").admins == ("n1", "n2", "n3")
+    assert ring_formed(ring.ctx, "blue") == ("n1", "n2", "n3")
 
 
 def test_ring_members_step_down_in_place_and_the_last_stays(ring: Members) -> None:
     ring.want(["n1"], ["n2", "n3", "n4"])
     ring.together(lambda ctx, name: ensure_manager_node(ctx, ring.manager(name)), ["n2", "n3"])
-    assert ring_formed(ring.ctx, "blue").admins == ("n1",)
+    assert ring_formed(ring.ctx, "blue") == ("n1",)
     assert {name: node.admin for name, node in read_nodes(ring.ctx, "blue").items()} == {
         "n1": True,
         "n2": False,

@@ -83,7 +83,7 @@ def test_a_new_server_takes_over_from_another_and_gives_back(members: Members) -
     for servers, client in ((["n1", "n2", "n4"], "n3"), (SERVERS, "n4")):
         members.want(servers, [client])
         ensure(members)
-        assert wait_formed(members.ctx, "blue").voters == tuple(servers)
+        assert wait_formed(members.ctx, "blue") == tuple(servers)
         with leader_api(members.ctx, members.consul("n1"), deadline=members.run.deadline(30)) as api:
             assert raft_id(api, client) is None
         assert not observe_files(members.ssh(client)).raft

@@ -23,7 +23,7 @@ from metalswarm.pki.certificates import client_certificate
 from metalswarm.pki.renewal import is_due
 from metalswarm.pki.secrets import ClusterSecrets
 from metalswarm.settings.sections.swarm import Identity
-from metalswarm.stackengine.api import StackEngine
+from metalswarm.stackengine.api import open_api
 from metalswarm.stackengine.driver import RingNode
 from metalswarm.stackengine.node import ensure_manager_node
 from metalswarm.stackengine.ring import read_nodes
@@ -137,7 +137,7 @@ def test_everything_is_rotated_at_once_under_a_client_and_nothing_old_works_afte
     assert client.failures == []
     assert client.rounds > 10
     assert pids(members) == before
-    assert wait_formed(members.ctx, "blue").voters == ("n1", "n2", "n3")
+    assert wait_formed(members.ctx, "blue") == ("n1", "n2", "n3")
     old, new = secrets_of(), secrets_of(gossip=2, acl=2)
     for name in ALL:
         ssh = members.ssh(name)
@@ -296,7 +296,7 @@ class RingClient(threading.Thread):
 def nodes(members: Members, host: str, key: str) -> tuple[RingNode, ...]:
     """List the nodes with this key; empty if the key is refused."""
     try:
-        with StackEngine().open(members.ssh(host), key) as api:
+        with open_api(members.ssh(host), key) as api:
             return api.nodes()
     except ClusterError, HostError:
         return ()
@@ -316,7 +316,7 @@ def test_the_container_manager_takes_another_key_node_by_node_and_refuses_the_ol
         client.join()
     assert client.failures == []
     assert client.rounds > 3
-    assert ring_formed(members.ctx, "blue").admins == ("n1", "n2", "n3")
+    assert ring_formed(members.ctx, "blue") == ("n1", "n2", "n3")
     moved = read_nodes(members.ctx, "blue")
     assert {name: (node.admin, node.active) for name, node in moved.items()} == {
         name: (node.admin, True) for name, node in founded.items()

@@ -61,8 +61,8 @@ def listed(rack: Rack, manager: str = "n1") -> dict[str, str]:
 def born(rack: Rack, record: MemoryRecord) -> list[NodeResult]:
     """Start all three hosts at the same time; the record decides which one initialises the swarm."""
     acts = [lambda name=name: ensure(rack, record, name, labels={"rack": name}) for name in HOSTS]
-    *reports, formed = together(*acts, lambda: wait_formed(rack.ctx, "blue"))
-    assert not formed.missing
+    *reports, missing = together(*acts, lambda: wait_formed(rack.ctx, "blue"))
+    assert not missing
     return reports
 
 

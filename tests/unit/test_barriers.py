@@ -122,7 +122,7 @@ def test_workers_do_not_wait_for_a_manager_that_has_failed(ctx: Context, answers
     ctx.slots.fail("n3", "no such command: docker")
 
     def wait() -> None:
-        assert swarm.wait_formed(ctx, "blue").missing == ("n3",)
+        assert swarm.wait_formed(ctx, "blue") == ("n3",)
 
     assert seconds(ctx, wait) < SOON
 

@@ -153,10 +153,10 @@ def test_the_health_of_consul_after_a_new_authority_went_to_many_hosts(stage: St
 def test_a_container_manager_after_the_wait_for_its_ring_and_after_its_start(stage: Stage, late: str) -> None:
     stage.put(manager, "_await_decision", stage.long((Start("10.0.0.2", "joins"), False)))
     stage.put(manager, "_await_registration", begins)
-    driver: Any = SimpleNamespace(ensure=begins if late == "start" else stage.long())
+    stage.put(manager, "install_node", begins if late == "start" else stage.long())
     spec = ManagerNodeSpec.of(stage.ctx.fleet, "n1")
     with given(LIMITS.manager):
-        manager._bring(stage.ctx, driver, stage.ssh, spec, "key", None)
+        manager._bring(stage.ctx, stage.ssh, spec, "key", None)
 
 
 def test_the_start_of_a_container_manager_after_its_download(stage: Stage) -> None:
@@ -165,11 +165,11 @@ def test_the_start_of_a_container_manager_after_its_download(stage: Stage) -> No
     stage.put(controller, "ensure_active", begins)
     settings = NodeSettings("key", True, None, "10.0.0.1", Artifact("1", "https://mirror.example.net/it", "0" * 64))
     with given(LIMITS.manager):
-        controller.StackEngine().ensure(stage.ssh, settings, deadline=stage.ctx.run.deadline(LIMITS.manager))
+        controller.install_node(stage.ssh, settings, deadline=stage.ctx.run.deadline(LIMITS.manager))
 
 
 def test_the_end_of_a_registration_after_the_wait_for_consul(stage: Stage) -> None:
-    stage.put(deregistration, "open_ring_record", stage.long(nullcontext()))
+    stage.put(deregistration, "open_ring_record", stage.long(nullcontext(SimpleNamespace(read=frozenset))))
     stage.does(deregistration, _others=[])
     stage.put(deregistration, "_await_permission", begins)
     with given(LIMITS.manager):
@@ -177,7 +177,7 @@ def test_the_end_of_a_registration_after_the_wait_for_consul(stage: Stage) -> No
 
 
 def test_a_look_at_a_ring_member_after_a_silent_one(stage: Stage) -> None:
-    def api(ctx: Context, driver: Any, name: str, key: str, *, deadline: Deadline) -> None:
+    def api(ctx: Context, name: str, key: str, *, deadline: Deadline) -> None:
         if name == "n2":
             begins(deadline)
         stage.now += deadline.remaining

@@ -50,7 +50,7 @@ def find_outdated(ctx: Context, cluster: str, images: Sequence[LocalImages]) -> 
     """Describe the services whose containers run an earlier image under a pushed name, each with its next step."""
     pushed = {id_ for each in images for ids in each.ids.values() for id_ in ids}
     with open_manager(ctx, cluster) as (manager, _):
-        running = {service.name: service.image.partition("@")[0] for service in manager.services()}
+        running = {service.name: service.image_name for service in manager.services()}
         through = manager.host
     outdated: dict[str, set[str]] = {}
 

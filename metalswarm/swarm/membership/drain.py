@@ -17,9 +17,10 @@ from metalswarm.swarm.health.state import task_in
 from metalswarm.swarm.health.tasks import TaskHealth
 from metalswarm.swarm.membership.needed import refuse_needed, returns
 from metalswarm.swarm.membership.nodes import change
+from metalswarm.swarm.record import ReachedRecord
 from metalswarm.swarm.redundancy.guard import Awaited, ReplicaGuard, await_replicas
 from metalswarm.swarm.redundancy.observe import read_redundancy
-from metalswarm.swarm.spec import NodeSpec, SwarmRecord
+from metalswarm.swarm.spec import NodeSpec
 from metalswarm.swarm.state import observe_view
 from metalswarm.swarm.supervision.advice import advise, read_swarm
 from metalswarm.swarm.supervision.steady import read_replicas
@@ -38,7 +39,7 @@ class WorkLeft(ClusterError):
 def drain(manager: DockerApi, node: str, *, deadline: Deadline, host: str) -> None:
     """Drain a node, and save its previous availability in a node label."""
     found = manager.node(node)
-    if found is None or found.availability == "drain":
+    if found is None or found.drained:
         return
     labels = {**found.labels, DRAINED_LABEL: found.availability}
     change(manager, node, {"Availability": "drain", "Labels": labels}, deadline=deadline, host=host)
@@ -136,7 +137,7 @@ def await_moved_replicas(
 
 def _release(manager: DockerApi, stuck: Sequence[Stuck], host: str) -> str:
     """Return what lets a node become empty, and its services run elsewhere."""
-    if containers := [one.what.split()[1] for one in stuck if not one.service]:
+    if containers := [one.container for one in stuck if one.container]:
         return f"run {on_host(host, f'docker stop {shlex.join(containers)}')}"
     if waiting := next((one for one in stuck if one.error), None):
         return advise(read_swarm(manager), waiting.service, waiting.error)
@@ -162,7 +163,7 @@ def _containers(own: DockerApi | None) -> list[Stuck]:
         return []
     plain = [one for one in own.containers() if not task_in(one)]
     names = sorted(str((one.get("Names") or [one["Id"][:12]])[0]).removeprefix("/") for one in plain)
-    return [Stuck(f"container {name} (not part of a service)") for name in names]
+    return [Stuck(f"container {name} (not part of a service)", container=name) for name in names]
 
 
 def _shown(stuck: Sequence[Stuck]) -> str:
@@ -331,7 +332,7 @@ def _cause(manager: DockerApi, service: str) -> str:
     return cause_of(manager.service_tasks([service]))
 
 
-def await_failed(ctx: Context, record: SwarmRecord | None, host: str) -> None:
+def await_failed(ctx: Context, record: ReachedRecord | None, host: str) -> None:
     """Wait until Consul also reports the host as down. Used for a dead manager whose power could not be switched off.
 
     :raises ClusterError: not within :attr:`Deadlines.down`.

@@ -51,12 +51,9 @@ def _describe(target: str, status: int) -> str:
     return f"{with_port(address, int(port))}/tcp {'does not answer' if status == _TIMED_OUT else 'is refused'}"
 
 
-_CONTROL_PORT = 2377
-
-
 def control_listen(spec: NodeSpec) -> str:
     """Return the listen address for the swarm's control connections. The port accepts only mutual TLS."""
-    return f"{every_address(spec.access.address)}:{_CONTROL_PORT}"
+    return f"{every_address(spec.access.address)}:{_CONTROL}"
 
 
 def initialise(api: DockerApi, spec: NodeSpec, advertise: str, labels: Mapping[str, str]) -> None:

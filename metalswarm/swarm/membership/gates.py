@@ -1,7 +1,5 @@
 """Conditions for demoting a manager, and the wait for a complete set of managers."""
 
-from dataclasses import dataclass
-
 from metalswarm.cluster.quorum import Rule, majority, waives
 from metalswarm.cluster.rollout_state.slots import FailedHosts
 from metalswarm.context import Context
@@ -16,12 +14,8 @@ from metalswarm.wait import Pending, wait_until
 def missing_managers(ctx: Context, cluster: str, view: View, *, but: str) -> tuple[str, ...]:
     """Return the wanted managers that are not yet ready and reachable. Ignore `but` and hosts on hold or lost."""
     spec = ctx.fleet.clusters.get(cluster)
-    healthy = {
-        name
-        for name in (spec.managers if spec else ())
-        if any(node.ready and node.reachable for node in view.incarnations_of(name))
-    }
     expected = [name for name in (spec.managers if spec else ()) if name != but and not _is_out(ctx, name)]
+    healthy = {node.host for node in view.nodes if node.ready and node.reachable}
     return tuple(name for name in expected if name not in healthy)
 
 
@@ -111,20 +105,8 @@ def _is_out(ctx: Context, name: str) -> bool:
     return bool(facts and (facts.hold or facts.lost))
 
 
-@dataclass(frozen=True)
-class FormedResult:
-    """Swarm with a majority of its managers.
-
-    :ivar swarm: its ID.
-    :ivar missing: wanted managers that were not ready in time.
-    """
-
-    swarm: str
-    missing: tuple[str, ...] = ()
-
-
-def wait_formed(ctx: Context, cluster: str) -> FormedResult:
-    """Wait until every wanted manager is ready and reachable.
+def wait_formed(ctx: Context, cluster: str) -> tuple[str, ...]:
+    """Wait until every wanted manager is ready and reachable. Return those that were not ready in time.
 
     After a majority is ready, the others get the deadline `swarm` for each manager, unless they have failed. Then the
     workers continue without them, and a progress line names them. Managers on hold are ignored.
@@ -138,13 +120,13 @@ def wait_formed(ctx: Context, cluster: str) -> FormedResult:
     grace = ctx.fleet.deadlines.swarm * len(spec.managers)
     enough_since: float | None = None
 
-    def probe() -> FormedResult | Pending:
+    def probe() -> tuple[str, ...] | Pending:
         nonlocal enough_since
         with managers.open(None) as found:
             view = found[1] if found else View("", ())
         missing = missing_managers(ctx, cluster, view, but="")
         if found and not missing:
-            return FormedResult(view.swarm)
+            return ()
         there = {name for name in spec.managers if any(node.reachable for node in view.incarnations_of(name))}
         enough = majority(len(spec.managers))
         failed = failures.among(missing, spare=len(there.union(missing)) - enough)
@@ -157,7 +139,7 @@ def wait_formed(ctx: Context, cluster: str) -> FormedResult:
         if now - enough_since < grace and len(failed) < len(missing):
             return Pending(f"not ready yet as manager: {', '.join(missing)}")
         ctx.run.progress(f"{cluster}: a majority of the managers is ready; continuing without {', '.join(missing)}")
-        return FormedResult(view.swarm, missing)
+        return missing
 
     return wait_until(
         f"the managers of {cluster} form a swarm",

@@ -44,8 +44,9 @@ from metalswarm.swarm.plan import (
     Promote,
     decide_join,
 )
+from metalswarm.swarm.record import ReachedRecord
 from metalswarm.swarm.redundancy.guard import ReplicaGuard
-from metalswarm.swarm.spec import NodeResult, NodeSpec, SwarmRecord, merged_labels
+from metalswarm.swarm.spec import NodeResult, NodeSpec, merged_labels
 from metalswarm.swarm.state import Local, OwnEngine, View, observe_view
 from metalswarm.swarm.supervision.scheduled import await_runs_on
 from metalswarm.swarm.supervision.steady import read_returning, read_steady_globals
@@ -104,7 +105,7 @@ _BeforeEdit = Callable[[str], None] | None
 
 
 def ensure_node(
-    ctx: Context, spec: NodeSpec, record: SwarmRecord, *, disrupt: Disrupt = at_once, before_edit: _BeforeEdit = None
+    ctx: Context, spec: NodeSpec, record: ReachedRecord, *, disrupt: Disrupt = at_once, before_edit: _BeforeEdit = None
 ) -> NodeResult:
     """Make the host a ready node of its cluster's swarm, with its role, labels and availability.
 
@@ -132,7 +133,7 @@ class _EditAhead(Exception):
 class _Member:
     """One call of :func:`ensure_node`."""
 
-    def __init__(self, ctx: Context, spec: NodeSpec, record: SwarmRecord, before_edit: _BeforeEdit = None) -> None:
+    def __init__(self, ctx: Context, spec: NodeSpec, record: ReachedRecord, before_edit: _BeforeEdit = None) -> None:
         self.ctx, self.spec, self.record, self.before_edit = ctx, spec, record, before_edit
         self.host = spec.host
         self.ssh = ctx.ssh.connect(spec.access, deadline=ctx.run.deadline(ctx.fleet.deadlines.ssh))
@@ -211,7 +212,7 @@ class _Member:
             if isinstance(move, Keep):
                 return self._settle(local, found, deadline)
             if isinstance(move, Wait):
-                return Pending(self._why(move, found))
+                return Pending(move.reason if found else f"{move.reason} ({self.managers.seen})")
             if isinstance(move, Refuse):
                 raise PlanRefused(move.reason, host=self.host, next_step=move.next_step)
             if not self._needs_lock(move):
@@ -267,9 +268,6 @@ class _Member:
             moved=self.moved if found and found[0].host != self.host else "",
         )
 
-    def _why(self, move: Wait, found: object) -> str:
-        return move.reason if found else f"{move.reason} ({self.managers.seen})"
-
     def _needs_lock(self, move: JoinMove) -> bool:
         return self.spec.role is Role.MANAGER or not isinstance(move, Join) or bool(move.prune)
 
@@ -280,8 +278,10 @@ class _Member:
         found: _Manager,
         deadline: Deadline,
     ) -> Pending:
-        if isinstance(move, Demote) and found is not None and (waits := self._before_demotion(local, *found)):
-            return Pending(waits)
+        if isinstance(move, Demote) and found is not None:
+            cluster, asked = self.spec.cluster, found[0].host
+            if waits := before_demotion(self.ctx, cluster, found[1], host=self.host, node=local.node, asked=asked):
+                return Pending(waits)
         self.ctx.run.progress(f"{self.host}: {move.reason}")
         if isinstance(move, Initialise):
             return self._initialise(move, deadline)
@@ -332,9 +332,6 @@ class _Member:
 
     def _record(self, verb: Verb) -> None:
         self.ctx.run.record(Action(verb, self.host))
-
-    def _before_demotion(self, local: Local, manager: DockerApi, view: View) -> str | None:
-        return before_demotion(self.ctx, self.spec.cluster, view, host=self.host, node=local.node, asked=manager.host)
 
     def _unrecorded(self) -> str | None:
         """Return another manager of a swarm that has no record yet, after the old swarm was abandoned."""

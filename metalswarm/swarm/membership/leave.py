@@ -3,6 +3,7 @@
 import itertools
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
+from dataclasses import dataclass
 
 from metalswarm.actions import Action, Verb
 from metalswarm.advice import by_bmc, on_host, quorum_lost
@@ -24,9 +25,10 @@ from metalswarm.swarm.membership.drain import await_failed, await_parting, take_
 from metalswarm.swarm.membership.engine import leave
 from metalswarm.swarm.membership.gates import before_demotion
 from metalswarm.swarm.membership.nodes import await_down, demote, remove
-from metalswarm.swarm.plan import BirthRecord, LeaveAct, LeaveState, LeaveStep, ListedNode, LocalState, plan_leave
+from metalswarm.swarm.plan import BirthRecord, LeaveAct, LeaveState, LeaveStep, LocalState, plan_leave
+from metalswarm.swarm.record import ReachedRecord
 from metalswarm.swarm.redundancy.guard import ReplicaGuard
-from metalswarm.swarm.spec import WITNESS_FILE, NodeSpec, SwarmRecord
+from metalswarm.swarm.spec import WITNESS_FILE, NodeSpec
 from metalswarm.swarm.state import Local, View, observe_local, observe_view
 from metalswarm.swarm.supervision.removal import end_all
 from metalswarm.swarm.supervision.scheduled import await_runs_on
@@ -40,7 +42,7 @@ _Manager = tuple[DockerApi, View] | None
 def remove_node(
     ctx: Context,
     spec: NodeSpec,
-    record: SwarmRecord | None,
+    record: ReachedRecord | None,
     *,
     destroying_cluster: bool = False,
     dead: bool = False,
@@ -77,29 +79,28 @@ def remove_node(
         leaver.leave()
 
 
+@dataclass
 class _Leaver:
     """One call of :func:`remove_node`."""
 
-    def __init__(
-        self, ctx: Context, spec: NodeSpec, record: SwarmRecord | None, destroying_cluster: bool, abandon_data: bool
-    ) -> None:
-        self.ctx, self.spec, self.record, self.destroying_cluster, self.abandon_data = (
-            ctx,
-            spec,
-            record,
-            destroying_cluster,
-            abandon_data,
-        )
+    ctx: Context
+    spec: NodeSpec
+    record: ReachedRecord | None
+    destroying_cluster: bool
+    abandon_data: bool
+    ssh: Ssh | None = None
+    swarm: str = ""
+    engine: bool = False
+    proven: bool = True
+    emptied: bool = False
+    failed: bool = False
+    unanswered: Deadline | None = None
+    emptying: Deadline | None = None
+
+    def __post_init__(self) -> None:
+        spec = self.spec
         self.host = spec.host
-        self.ssh: Ssh | None = None
-        self.swarm = ""
-        self.engine = False
-        self.proven = True
-        self.emptied = False
-        self.failed = False
-        self.unanswered: Deadline | None = None
-        self.emptying: Deadline | None = None
-        self.managers = ReachableManagers(ctx, spec.cluster, host=spec.host, access=spec.access, peers=spec.peers)
+        self.managers = ReachableManagers(self.ctx, spec.cluster, host=spec.host, access=spec.access, peers=spec.peers)
 
     def reach(self) -> None:
         """Connect to the host, or fence it if it does not answer. Any other connection error is raised."""
@@ -201,7 +202,7 @@ class _Leaver:
                 state=local.state if local else None,
                 node_id=local.node if local else None,
                 in_cluster=self._in_cluster(recorded, local),
-                listed=_listed(view, self.host),
+                listed=view.incarnations_of(self.host) if view else (),
                 managers=view.managers if view else (),
                 reachable=view.reachable if view else (),
                 emptied=self.emptied,
@@ -415,20 +416,6 @@ def _head(steps: tuple[LeaveStep, ...]) -> tuple[LeaveStep, ...]:
     return tuple(itertools.takewhile(lambda step: (step.act in _DEMOTION) == needs, steps))
 
 
-def _listed(view: View | None, host: str) -> tuple[ListedNode, ...]:
-    incarnations = view.incarnations_of(host) if view else ()
-    # A node without a vote can be removed, not demoted (swarmkit, manager/controlapi/node.go).
-    return tuple(
-        ListedNode(
-            node.id,
-            Role.MANAGER if node.voter else Role.WORKER,
-            down=node.down,
-            drained=node.availability == "drain",
-        )
-        for node in incarnations
-    )
-
-
 def _is_becoming(node: Node | None) -> bool:
     return node is not None and node.role is Role.MANAGER and not node.voter
 
@@ -440,7 +427,7 @@ def _is_in(local: Local, swarm: str | None) -> bool:
 def ensure_removed(
     ctx: Context,
     spec: NodeSpec,
-    record: SwarmRecord | None,
+    record: ReachedRecord | None,
     *,
     destroying_cluster: bool,
     dead: bool,

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 
+from metalswarm.cluster.quorum import Rule, waives
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import PlanRefused
@@ -10,9 +11,6 @@ from metalswarm.model.labels import HOST_LABEL
 from metalswarm.model.service import Service
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.tasks.placement import only_here
-
-# Name of this rule in `clusters.<name>.override`.
-NEEDED = "needed"
 
 
 def returns(ctx: Context, cluster: str, host: str) -> bool:
@@ -53,7 +51,9 @@ def refuse_needed(
     :raises PlanRefused: with the services and their constraints.
     """
     spec = ctx.fleet.clusters.get(cluster)
-    if spec and NEEDED not in spec.override and (bound := needed_services(ctx, cluster, host, manager, node, wanted)):
+    if spec is None or waives(spec.override, Rule.NEEDED):
+        return
+    if bound := needed_services(ctx, cluster, host, manager, node, wanted):
         needs = [f"{one.name} ({one.replicas} replicas; {', '.join(one.constraints) or 'any node'})" for one in bound]
         names = ", ".join(one.name for one in bound)
         raise PlanRefused(
@@ -61,7 +61,7 @@ def refuse_needed(
             host=host,
             tried=["compared the constraints of all replicated services with the other nodes"],
             next_step=f"correct `placement` of {names} so that another host can run it; "
-            f"or set `clusters.{spec.name}.override: [{NEEDED}]` in the stack file, which ends {names}",
+            f"or set `clusters.{spec.name}.override: [{Rule.NEEDED}]` in the stack file, which ends {names}",
         )
 
 

@@ -166,30 +166,6 @@ def prune(api: DockerApi, node: str, *, left: bool = False, deadline: Deadline, 
     remove(api, node, deadline=deadline, host=host)
 
 
-def change(api: DockerApi, node: str, wanted: Mapping[str, Any], *, deadline: Deadline, host: str) -> None:
-    """Change some fields of a node's spec, but no labels of volumes. Repeat if another client changed the node too."""
-
-    def as_wanted(found: Node) -> bool:
-        return all(
-            found.spec.get(key) == value or (not value and not found.spec.get(key)) for key, value in wanted.items()
-        )
-
-    _write(
-        api,
-        node,
-        wanted,
-        f"node {node} has its new {', '.join(wanted).lower()}",
-        needless=as_wanted,
-        deadline=deadline,
-        host=host,
-    )
-
-
-def rewrite(api: DockerApi, node: str, *, deadline: Deadline, host: str) -> None:
-    """Write a node's spec unchanged, to test that Raft accepts a write."""
-    _write(api, node, {}, "the swarm accepts a write", needless=lambda found: False, deadline=deadline, host=host)
-
-
 def _changed(found: Node, wanted: Mapping[str, Any]) -> dict[str, Any]:
     """Return the new spec with the present labels of volumes, because one may have moved since the caller looked."""
     labels = {
@@ -199,21 +175,25 @@ def _changed(found: Node, wanted: Mapping[str, Any]) -> dict[str, Any]:
     return {**found.spec, **wanted, "Labels": labels}
 
 
-def _write(
-    api: DockerApi,
-    node: str,
-    wanted: Mapping[str, Any],
-    what: str,
-    *,
-    needless: Callable[[Node], bool],
-    deadline: Deadline,
-    host: str,
-) -> None:
+def rewrite(api: DockerApi, node: str, *, deadline: Deadline, host: str) -> None:
+    """Write a node's spec unchanged, to test that Raft accepts a write."""
+    change(api, node, {}, deadline=deadline, host=host)
+
+
+def change(api: DockerApi, node: str, wanted: Mapping[str, Any], *, deadline: Deadline, host: str) -> None:
+    """Change some fields of a node's spec, but no labels of volumes. Repeat if another client changed the node too.
+
+    :param wanted: without any field, the spec is written as it is.
+    """
+
+    def as_wanted(spec: Mapping[str, Any]) -> bool:
+        return all(spec.get(key) == value or (not value and not spec.get(key)) for key, value in wanted.items())
+
     def probe() -> bool | Pending:
         found = api.node(node)
         if found is None:
             return Pending("not listed")
-        if needless(found):
+        if wanted and as_wanted(found.spec):
             return True
         try:
             spec = _changed(found, wanted)
@@ -226,7 +206,7 @@ def _write(
         return True
 
     wait_until(
-        what,
+        f"node {node} has its new {', '.join(wanted).lower()}" if wanted else "the swarm accepts a write",
         _patiently(probe),
         deadline=deadline,
         next_step="run `pulumi up --refresh`, which reads the swarm again",

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from ipaddress import IPv4Address
 
-from metalswarm.host.script import HostScript, parse_result
+from metalswarm.host.script import HostScript
 from metalswarm.ssh.session import Ssh
 
 _READ = HostScript.load(__package__, "forwarding.sh")
@@ -75,11 +75,6 @@ class _Output:
 def read_forwarding(ssh: Ssh, containers: Collection[str]) -> Forwarding:
     """:param containers: IDs of those whose sockets are wanted."""
     return _forwarding_of(_READ.ask(ssh, _Output, *containers))
-
-
-def parse_forwarding(output: str) -> Forwarding:
-    """Parse the output of `forwarding.sh`."""
-    return _forwarding_of(parse_result(_Output, output))
 
 
 def connect_to_ports(ssh: Ssh, ports: Collection[str]) -> dict[str, Answer]:

@@ -11,10 +11,11 @@ from metalswarm.swarm.health.checkup import Checkup
 from metalswarm.swarm.health.containers import read_checkups
 from metalswarm.swarm.health.patience import question
 
-HEALTH_CHECK = "health check on "
-"""Beginning of the text for a task that is not healthy yet."""
-
 _ASK_EVERY_SECONDS = 10.0
+
+
+class HealthCheck(str):
+    """Activity of a task that is not healthy yet."""
 
 
 class Activity:
@@ -47,7 +48,7 @@ class Activity:
             return ""
         host = hosts[task.node]
         if task.state == "starting":
-            return f"{HEALTH_CHECK}{host}: {_last_check(task, checkups)}"
+            return HealthCheck(f"health check on {host}: {_last_check(task, checkups)}")
         if task.state == "preparing":
             return f"{host} fetches its image"
         if task.state != "running":

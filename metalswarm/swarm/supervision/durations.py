@@ -1,10 +1,11 @@
 """The time that updates, health checks and jobs may take, by the settings of their services. No I/O."""
 
+import math
 from collections.abc import Collection
 
 from metalswarm.context import Context
 from metalswarm.model.service import Service
-from metalswarm.swarm.tasks.placement import MONITOR_SECONDS, update_seconds
+from metalswarm.swarm.tasks.placement import MONITOR_SECONDS
 
 
 def job_seconds(ctx: Context, services: Collection[Service]) -> float:
@@ -36,14 +37,11 @@ def patient_services(services: Collection[Service], stall: float) -> set[str]:
 
 
 def own_update_seconds(service: Service, nodes: int, *, start: float = 0.0) -> float:
-    """Return how long an update of a service takes by its own settings.
+    """Return how long an update of a service takes by its own settings, without stopping and starting its tasks.
 
     :param nodes: number of tasks of a global service.
     :param start: seconds that each task may need to become healthy.
     """
-    return update_seconds(
-        nodes if service.replicas is None else service.replicas,
-        parallelism=service.parallelism,
-        delay=start + service.update_delay,
-        monitor=service.monitor_seconds,
-    )
+    tasks = nodes if service.replicas is None else service.replicas
+    batches = math.ceil(tasks / service.parallelism) if service.parallelism else 1
+    return batches * (start + service.update_delay + (service.monitor_seconds or MONITOR_SECONDS))

@@ -41,29 +41,20 @@ def rotate_swarm(ctx: Context, cluster: str, *, join: int = 1, ca: int = 1) -> s
     mine = ctx.run.deadline(ctx.fleet.deadlines.swarm * max(1, many))
     with cluster_lock("swarm", cluster, host=cluster, deadline=mine):
         deadline = ctx.run.deadline(ctx.fleet.deadlines.swarm)
-        _update(ctx, cluster, JOIN_LABEL, join, lambda spec: spec, tokens=True, deadline=deadline)
-        _update(ctx, cluster, CA_LABEL, ca, _forced, tokens=False, deadline=deadline)
+        _update(ctx, cluster, JOIN_LABEL, join, deadline)
+        _update(ctx, cluster, CA_LABEL, ca, deadline)
     return _await_authority(ctx, cluster, deadline) if ca > 1 else ""
 
 
-def _update(
-    ctx: Context,
-    cluster: str,
-    label: str,
-    wanted: int,
-    change: Callable[[Mapping[str, Any]], Mapping[str, Any]],
-    *,
-    tokens: bool,
-    deadline: Deadline,
-) -> None:
+def _update(ctx: Context, cluster: str, label: str, wanted: int, deadline: Deadline) -> None:
     def probe(api: DockerApi) -> bool | Pending:
         swarm = api.swarm()
         if not is_behind((swarm["Spec"].get("Labels") or {}).get(label), wanted):
             return True
-        result = _rotate(api, swarm, change(swarm["Spec"]), {label: str(wanted)}, tokens=tokens)
+        result = _rotate(api, swarm, label, wanted)
         if isinstance(result, Pending):
             return result
-        ctx.run.progress(f"{cluster}: rotated {'the join tokens' if tokens else 'the CA'} of the swarm")
+        ctx.run.progress(f"{cluster}: rotated {'the join tokens' if label == JOIN_LABEL else 'the CA'} of the swarm")
         return True
 
     _ask(ctx, cluster, "the swarm accepts the rotation", probe, deadline)
@@ -79,8 +70,7 @@ def revoke_restored_tokens(api: DockerApi, identity: Identity, deadline: Deadlin
     """Replace the join tokens of a restored swarm if a rotation has revoked them. Return True if it has."""
 
     def probe() -> bool | Pending:
-        swarm = api.swarm()
-        return _rotate(api, swarm, swarm["Spec"], {JOIN_LABEL: str(identity.join)}, tokens=True)
+        return _rotate(api, api.swarm(), JOIN_LABEL, identity.join)
 
     labels = api.swarm_labels()
     if not (is_behind(labels.get(JOIN_LABEL), identity.join) or is_behind(labels.get(CA_LABEL), identity.swarm)):
@@ -88,10 +78,11 @@ def revoke_restored_tokens(api: DockerApi, identity: Identity, deadline: Deadlin
     return wait_until("the swarm accepts new join tokens", probe, deadline=deadline, passing=PASSING_ERRORS)
 
 
-def _rotate(
-    api: DockerApi, swarm: Mapping[str, Any], spec: Mapping[str, Any], numbers: Mapping[str, str], *, tokens: bool
-) -> bool | Pending:
-    labels = {**(spec.get("Labels") or {}), **numbers}
+def _rotate(api: DockerApi, swarm: Mapping[str, Any], label: str, number: int) -> bool | Pending:
+    """Rotate the join tokens or the CA, and write the rotation number into its label."""
+    tokens = label == JOIN_LABEL
+    spec = swarm["Spec"] if tokens else _forced(swarm["Spec"])
+    labels = {**(spec.get("Labels") or {}), label: str(number)}
     try:
         api.swarm_update(int(swarm["Version"]["Index"]), {**spec, "Labels": labels}, rotate_tokens=tokens)
     except EngineRefused as error:

@@ -21,7 +21,7 @@ from metalswarm.swarm.health.patience import Patience, needs_person, with_longer
 from metalswarm.swarm.health.tasks import TaskHealth
 from metalswarm.swarm.managers import Managers
 from metalswarm.swarm.redundancy.count import hosts_beyond_minimum
-from metalswarm.swarm.supervision.activity import HEALTH_CHECK, Activity
+from metalswarm.swarm.supervision.activity import Activity, HealthCheck
 from metalswarm.swarm.supervision.advice import advise, read_swarm
 from metalswarm.swarm.supervision.arrivals import joining_hosts
 from metalswarm.swarm.supervision.durations import (
@@ -108,7 +108,7 @@ class _Watch:
         """The state at the end of the wait. Swarm has no error for a task that never becomes healthy."""
         if self.state.phase is Phase.STARTS and with_conditions(self.checkups):
             return self._standing_still(self.state.problem)
-        if self.state.cause or not self.doing.startswith(HEALTH_CHECK):
+        if self.state.cause or not isinstance(self.doing, HealthCheck):
             return self.state
         return replace(self.state, cause=f"{self.doing}: unhealthy container")
 
@@ -317,14 +317,9 @@ def _running_places(tasks: Sequence[Task]) -> frozenset[tuple[int, str]]:
 
 
 def _follow_job(api: DockerApi, watch: _Watch, service: Service, state: ServiceState, now: float) -> ServiceState:
-    """Keep a completed job from running again, and return the state that counts for the wait."""
+    """Keep a completed job from running again. Return its state, which is final if Swarm starts no further task."""
     if state.phase is Phase.RUNS:
         retire_if_retried(api, service, watch.tasks)
-    return _unless_idle(watch, service, state, now)
-
-
-def _unless_idle(watch: _Watch, service: Service, state: ServiceState, now: float) -> ServiceState:
-    """Return the state of a job, which is final if Swarm starts no further task."""
     states = {task.state for task in latest_run(service, watch.tasks)}
     if watch.busy_at is None or states.difference(ENDED):
         watch.busy_at = now

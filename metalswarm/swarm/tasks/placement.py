@@ -1,6 +1,5 @@
 """Placement of services: tasks that keep a node from leaving, and the balance of replicas."""
 
-import math
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -46,6 +45,7 @@ class Stuck:
     :ivar service: name of the service; empty for a container outside services.
     :ivar error: of its tasks; empty if they still run on the node, or start on another one.
     :ivar here: a task on the node.
+    :ivar container: name of a container outside services.
     """
 
     what: str
@@ -53,6 +53,7 @@ class Stuck:
     service: str = ""
     error: str = ""
     here: bool = False
+    container: str = ""
 
 
 def left_on(tasks: Iterable[Task], node: str, names: Mapping[str, str]) -> tuple[Stuck, ...]:
@@ -165,14 +166,3 @@ def gaining(
         if any(counts[candidate.id] <= most - 2 for candidate in open_candidates if candidate.host in joined):
             found.append(service)
     return tuple(sorted(found, key=lambda service: service.name))
-
-
-def update_seconds(replicas: int, *, parallelism: int, delay: float, monitor: float = 0.0) -> float:
-    """Return the duration of an update of all replicas, without the time for stopping and starting tasks.
-
-    :param parallelism: replicas at a time; 0 means all.
-    :param delay: seconds between batches.
-    :param monitor: seconds of monitoring after each batch; 0 means Swarm's default.
-    """
-    batches = math.ceil(replicas / parallelism) if parallelism else 1
-    return batches * (delay + (monitor or MONITOR_SECONDS))

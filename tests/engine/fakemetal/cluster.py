@@ -11,7 +11,7 @@ from metalswarm.cluster.dissolving import SwarmContents
 from metalswarm.cluster.verdict import Keep, Wait
 from metalswarm.deployment.deploy import ObservedServices
 from metalswarm.errors import ClusterError
-from metalswarm.model.node import Role
+from metalswarm.model.node import Node, Role
 from metalswarm.swarm.plan import (
     Adopt,
     BirthRecord,
@@ -22,7 +22,6 @@ from metalswarm.swarm.plan import (
     LeaveAct,
     LeaveState,
     LeaveThenJoin,
-    ListedNode,
     LocalState,
     Promote,
     decide_join,
@@ -180,7 +179,13 @@ def ensure_removed(
                 node_id=local,
                 in_cluster=bool(local),
                 listed=tuple(
-                    ListedNode(key, Role(node["role"]), down=not _is_up(world, key), drained=node["drained"])
+                    Node(
+                        key,
+                        spec.host,
+                        state="ready" if _is_up(world, key) else "down",
+                        availability="drain" if node["drained"] else "active",
+                        voter=node["role"] == Role.MANAGER.value,
+                    )
                     for key, node in listed
                 ),
                 managers=managers,

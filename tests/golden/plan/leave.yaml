@@ -5,7 +5,7 @@ dead-manager-costs-quorum:
     state: null
     node_id: null
     in_cluster: false
-    listed: [{id: a, role: manager, down: false, drained: false}]
+    listed: [{id: a, name: n1, voter: true, state: ready, availability: active}]
     managers: [a, b, c]
     reachable: [b]
   expect:
@@ -19,7 +19,7 @@ dead-manager-unproven-down:
     state: null
     node_id: null
     in_cluster: false
-    listed: [{id: a, role: manager, down: true, drained: false}]
+    listed: [{id: a, name: n1, voter: true, state: down, availability: active}]
     managers: [a, b, c]
     reachable: [b, c]
     proven: false
@@ -32,7 +32,7 @@ dead-manager-unproven:
     state: null
     node_id: null
     in_cluster: false
-    listed: [{id: a, role: manager, down: false, drained: false}]
+    listed: [{id: a, name: n1, voter: true, state: ready, availability: active}]
     managers: [a, b, c]
     reachable: [b, c]
     proven: false
@@ -45,7 +45,7 @@ dead-manager:
     state: null
     node_id: null
     in_cluster: false
-    listed: [{id: a, role: manager, down: false, drained: false}]
+    listed: [{id: a, name: n1, voter: true, state: ready, availability: active}]
     managers: [a, b, c]
     reachable: [b, c]
   expect: [demote a, wait until down a, remove a]
@@ -57,7 +57,7 @@ dead-worker-unproven:
     state: null
     node_id: null
     in_cluster: false
-    listed: [{id: w, role: worker, down: false, drained: false}]
+    listed: [{id: w, name: n1, voter: false, state: ready, availability: active}]
     managers: [a, b, c]
     reachable: [a, b, c]
     proven: false
@@ -70,7 +70,7 @@ dead-worker:
     state: null
     node_id: null
     in_cluster: false
-    listed: [{id: w, role: worker, down: false, drained: false}]
+    listed: [{id: w, name: n1, voter: false, state: ready, availability: active}]
     managers: [a, b, c]
     reachable: [a, b, c]
   expect: [wait until down w, remove w]
@@ -106,7 +106,7 @@ dissolving-manager:
     state: active
     node_id: a
     in_cluster: true
-    listed: [{id: a, role: manager, down: false, drained: false}]
+    listed: [{id: a, name: n1, voter: true, state: ready, availability: active}]
     managers: [a]
     reachable: [a]
   expect: [leave]
@@ -118,7 +118,7 @@ error-state-down:
     state: error
     node_id: w
     in_cluster: true
-    listed: [{id: w, role: worker, down: true, drained: false}]
+    listed: [{id: w, name: n1, voter: false, state: down, availability: active}]
     managers: [a, b, c]
     reachable: [a, b, c]
   expect: [leave, remove w]
@@ -130,7 +130,7 @@ error-state-not-yet-down:
     state: error
     node_id: w
     in_cluster: true
-    listed: [{id: w, role: worker, down: false, drained: false}]
+    listed: [{id: w, name: n1, voter: false, state: ready, availability: active}]
     managers: [a, b, c]
     reachable: [a, b, c]
   expect: [leave, remove w]
@@ -142,7 +142,7 @@ in-another-swarm:
     state: active
     node_id: z
     in_cluster: false
-    listed: [{id: x, role: worker, down: true, drained: false}]
+    listed: [{id: x, name: n1, voter: false, state: down, availability: active}]
     managers: [a, b, c]
     reachable: [a, b, c]
   expect: [remove x]
@@ -154,7 +154,7 @@ manager-costs-quorum:
     state: active
     node_id: a
     in_cluster: true
-    listed: [{id: a, role: manager, down: false, drained: false}]
+    listed: [{id: a, name: n1, voter: true, state: ready, availability: active}]
     managers: [a, b, c]
     reachable: [a, b]
   expect:
@@ -168,7 +168,7 @@ manager-emptied:
     state: active
     node_id: a
     in_cluster: true
-    listed: [{id: a, role: manager, down: false, drained: true}]
+    listed: [{id: a, name: n1, voter: true, state: ready, availability: drain}]
     managers: [a, b, c]
     reachable: [a, b, c]
     emptied: true
@@ -181,7 +181,7 @@ manager-last:
     state: active
     node_id: a
     in_cluster: true
-    listed: [{id: a, role: manager, down: false, drained: false}]
+    listed: [{id: a, name: n1, voter: true, state: ready, availability: active}]
     managers: [a]
     reachable: [a]
   expect: {decision: Wait, reason: it is the last manager; another one must join first}
@@ -193,7 +193,7 @@ manager:
     state: active
     node_id: a
     in_cluster: true
-    listed: [{id: a, role: manager, down: false, drained: false}]
+    listed: [{id: a, name: n1, voter: true, state: ready, availability: active}]
     managers: [a, b, c]
     reachable: [a, b, c]
   expect:
@@ -236,8 +236,8 @@ stale-ids-first:
     node_id: w
     in_cluster: true
     listed:
-    - {id: w, role: worker, down: false, drained: false}
-    - {id: x, role: worker, down: true, drained: false}
+    - {id: w, name: n1, voter: false, state: ready, availability: active}
+    - {id: x, name: n1, voter: false, state: down, availability: active}
     managers: [a, b, c]
     reachable: [a, b, c]
   expect: [remove x, drain w, wait until empty w, leave, remove w]
@@ -250,8 +250,8 @@ stale-manager-first:
     node_id: a
     in_cluster: true
     listed:
-    - {id: a, role: manager, down: false, drained: false}
-    - {id: d, role: manager, down: true, drained: false}
+    - {id: a, name: n1, voter: true, state: ready, availability: active}
+    - {id: d, name: n1, voter: true, state: down, availability: active}
     managers: [a, b, c, d]
     reachable: [a, b, c]
   expect:
@@ -271,7 +271,7 @@ unknown-to-a-silent-swarm:
     state: active
     node_id: w
     in_cluster: true
-    listed: [{id: w, role: worker, down: false, drained: false}]
+    listed: [{id: w, name: n1, voter: false, state: ready, availability: active}]
     managers: []
     reachable: []
   expect: {decision: Wait, reason: no manager can be reached to remove it}
@@ -283,7 +283,7 @@ worker-drained:
     state: active
     node_id: w
     in_cluster: true
-    listed: [{id: w, role: worker, down: false, drained: true}]
+    listed: [{id: w, name: n1, voter: false, state: ready, availability: drain}]
     managers: [a, b, c]
     reachable: [a, b, c]
   expect: [wait until empty w, leave, remove w]
@@ -295,7 +295,7 @@ worker-emptied:
     state: active
     node_id: w
     in_cluster: true
-    listed: [{id: w, role: worker, down: false, drained: true}]
+    listed: [{id: w, name: n1, voter: false, state: ready, availability: drain}]
     managers: [a, b, c]
     reachable: [a, b, c]
     emptied: true
@@ -308,7 +308,7 @@ worker-left-already:
     state: inactive
     node_id: null
     in_cluster: false
-    listed: [{id: w, role: worker, down: false, drained: false}]
+    listed: [{id: w, name: n1, voter: false, state: ready, availability: active}]
     managers: [a, b, c]
     reachable: [a, b, c]
   expect: [wait until down w, remove w]
@@ -320,7 +320,7 @@ worker-left-and-down:
     state: inactive
     node_id: null
     in_cluster: false
-    listed: [{id: w, role: worker, down: true, drained: false}]
+    listed: [{id: w, name: n1, voter: false, state: down, availability: active}]
     managers: [a, b, c]
     reachable: [a, b, c]
   expect: [remove w]
@@ -332,7 +332,7 @@ worker:
     state: active
     node_id: w
     in_cluster: true
-    listed: [{id: w, role: worker, down: false, drained: false}]
+    listed: [{id: w, name: n1, voter: false, state: ready, availability: active}]
     managers: [a, b, c]
     reachable: [a, b, c]
   expect: [drain w, wait until empty w, leave, remove w]

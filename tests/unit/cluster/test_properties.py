@@ -21,7 +21,7 @@ from metalswarm.cluster.quorum import (
 )
 from metalswarm.cluster.verdict import Keep, Refuse, Wait
 from metalswarm.machine.plan import BootDisk, BootState, Install, MissingMarker, Probe, decide_boot
-from metalswarm.model.node import Role
+from metalswarm.model.node import Node, Role
 from metalswarm.settings.codec import decode, encode
 from metalswarm.swarm.plan import (
     Adopt,
@@ -30,7 +30,6 @@ from metalswarm.swarm.plan import (
     JoinState,
     LeaveAct,
     LeaveState,
-    ListedNode,
     LocalState,
     decide_join,
     plan_leave,
@@ -333,6 +332,10 @@ def test_workers_never_give_birth(sight: JoinState) -> None:
     assert not isinstance(decide_join(replace(sight, wanted=Role.WORKER)), Initialise | Adopt)
 
 
+def listed_node(id_: str, voter: bool, state: str, availability: str) -> Node:
+    return Node(id_, "n1", state=state, availability=availability, voter=voter)
+
+
 leave_sights = st.builds(
     LeaveState,
     dead=st.booleans(),
@@ -341,7 +344,9 @@ leave_sights = st.builds(
     node_id=st.one_of(st.none(), ids),
     in_cluster=st.booleans(),
     listed=st.lists(
-        st.builds(ListedNode, id=ids, role=st.sampled_from(Role), down=st.booleans(), drained=st.booleans()),
+        st.builds(
+            listed_node, ids, st.booleans(), st.sampled_from(["ready", "down"]), st.sampled_from(["active", "drain"])
+        ),
         unique_by=lambda node: node.id,
     ).map(tuple),
     managers=st.lists(ids, unique=True).map(tuple),
@@ -359,7 +364,7 @@ def test_nobody_is_removed_as_manager_and_everybody_listed_is_removed(sight: Lea
     acts = [(step.act, step.node) for step in plan]
     for node in sight.listed:
         assert (LeaveAct.REMOVE, node.id) in acts
-        if node.role is Role.MANAGER:
+        if node.voter:
             assert acts.index((LeaveAct.DEMOTE, node.id)) < acts.index((LeaveAct.REMOVE, node.id))
     assert len(acts) == len(set(acts))
 
@@ -388,7 +393,7 @@ def _after(sight: LeaveState, act: LeaveAct, node: str | None) -> LeaveState:
     listed = {one.id: one for one in sight.listed}
     if act is LeaveAct.LEAVE:
         left = sight.node_id or ""
-        gone = {**listed, left: replace(listed[left], down=True)} if left in listed else listed
+        gone = {**listed, left: replace(listed[left], state="down")} if left in listed else listed
         return replace(sight, state=LocalState.INACTIVE, in_cluster=False, listed=tuple(gone.values()))
     if act is LeaveAct.AWAIT_EMPTY:
         return replace(sight, emptied=True)
@@ -399,12 +404,14 @@ def _after(sight: LeaveState, act: LeaveAct, node: str | None) -> LeaveState:
     if act is LeaveAct.REMOVE:
         del listed[node]
     elif act is LeaveAct.DEMOTE:
-        listed[node] = replace(listed[node], role=Role.WORKER)
+        listed[node] = replace(listed[node], voter=False)
         rest = {"managers": tuple(one for one in sight.managers if one != node)}
         rest["reachable"] = tuple(one for one in sight.reachable if one != node)
         sight = replace(sight, **rest)
     else:
-        listed[node] = replace(listed[node], **{"down" if act is LeaveAct.AWAIT_DOWN else "drained": True})
+        listed[node] = replace(
+            listed[node], **({"state": "down"} if act is LeaveAct.AWAIT_DOWN else {"availability": "drain"})
+        )
     return replace(sight, listed=tuple(listed.values()))
 
 

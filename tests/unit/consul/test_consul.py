@@ -10,7 +10,6 @@ from metalswarm.consul.plan import (
     JoinServers,
     Proceed,
     Resume,
-    ServerState,
     StartState,
     Voters,
     decide_join,
@@ -23,8 +22,7 @@ SERVERS = ("n1", "n2", "n3")
 
 
 def start(*, own_formed=False, **others):
-    seen = {name: ServerState(formed) for name, formed in others.items()}
-    return decide_start(StartState("n1", SERVERS, own_formed, seen))
+    return decide_start(StartState("n1", SERVERS, own_formed, others))
 
 
 def voters(healthy, ill=()):
@@ -120,5 +118,5 @@ def test_a_waived_quorum_waits_for_nobody_and_never_takes_the_last() -> None:
 def test_a_single_server_starts_no_second_cluster_while_its_former_one_may_run():
     state = StartState("n2", ("n2",), False, {}, silent=("n1",))
     assert "may still run on n1" in decide_start(state).reason
-    assert isinstance(decide_start(replace(state, others={"n3": ServerState(True)})), JoinServers)
+    assert isinstance(decide_start(replace(state, others={"n3": True})), JoinServers)
     assert isinstance(decide_start(replace(state, silent=())), Birth)

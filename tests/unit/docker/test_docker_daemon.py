@@ -124,13 +124,13 @@ def test_an_engine_refuses_hosts_only_after_a_start_with_the_authorities_for_use
 
 def test_restart_reasons() -> None:
     fields = {"package": "1", "configuration": "{}", "unit": "u", "certificate": "c", "authority": "a"}
-    now = Started.of(**fields)
+    now = Started(**fields)
     assert restart_reasons(now.to_json(), now) == ()
     assert restart_reasons(None, now) != ()
     assert restart_reasons("{", now) != ()
     assert restart_reasons("[]", now) != ()
     for key in fields:
-        assert restart_reasons(Started.of(**{**fields, key: "other"}).to_json(), now) == (f"{key} changed",)
+        assert restart_reasons(Started(**{**fields, key: "other"}).to_json(), now) == (f"{key} changed",)
 
 
 def test_swarm_port_units() -> None:

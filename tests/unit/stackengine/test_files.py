@@ -8,15 +8,14 @@ from metalswarm.errors import PlanRefused
 from metalswarm.settings.sections.artifact import Artifact
 from metalswarm.settings.spec import ManagerDriver
 from metalswarm.stackengine.api import (
-    Arguments,
-    driver_for,
     edition_of,
     parse_arguments,
     parse_key,
     render_config,
     render_unit,
+    require_stackengine,
 )
-from metalswarm.stackengine.driver import NodeSettings
+from metalswarm.stackengine.driver import NodeSettings, Running
 
 GOLDEN = Path(__file__).parents[2] / "golden" / "stackengine"
 BINARY = Artifact("1.0.0", "http://mirror/stackengine", "0" * 64)
@@ -45,9 +44,9 @@ def test_file_is_the_golden_one(name):
 @pytest.mark.parametrize(
     ("name", "read"),
     [
-        ("founder", Arguments(True, None, "10.0.0.1")),
-        ("joiner", Arguments(True, "10.0.0.2", "10.0.0.1")),
-        ("member", Arguments(False, "10.0.0.2", "10.0.0.1")),
+        ("founder", Running(True, None, "10.0.0.1")),
+        ("joiner", Running(True, "10.0.0.2", "10.0.0.1")),
+        ("member", Running(False, "10.0.0.2", "10.0.0.1")),
     ],
 )
 def test_what_was_written_is_read_back(name, read):
@@ -91,4 +90,4 @@ def test_a_new_key_role_seed_unit_or_binary_is_a_restart():
 
 def test_without_a_container_manager_there_is_no_driver():
     with pytest.raises(PlanRefused, match="'none'"):
-        driver_for(ManagerDriver.NONE)
+        require_stackengine(ManagerDriver.NONE)

@@ -5,9 +5,10 @@ import subprocess
 
 import pytest
 
+from metalswarm.host.script import parse_result
 from metalswarm.model.service import Service
 from metalswarm.model.task import Task
-from metalswarm.swarm.network.forwarding import _READ, Answer, Forwarding, parse_forwarding
+from metalswarm.swarm.network.forwarding import _READ, Answer, Forwarding, _forwarding_of, _Output
 from metalswarm.swarm.network.port_gaps import Published, describe_gaps, find_gaps
 
 SANDBOX = """\
@@ -48,6 +49,10 @@ UNKNOWN = {
     "other marks": DOCKER_29_8.replace("-m tcp --dport 80 -j MARK", "-m multiport --dports 80 -j MARK"),
     "other balancers": DOCKER_29_8.replace("FWM  0000010A", "TCP  AC120002:0050"),
 }
+
+
+def parse_forwarding(output: str) -> Forwarding:
+    return _forwarding_of(parse_result(_Output, output))
 
 
 def task(address, node="node-1"):

@@ -6,7 +6,7 @@ import pytest
 
 from metalswarm.cluster.quorum import abandons_data
 from metalswarm.cluster.verdict import Refuse, Wait
-from metalswarm.model.node import Role
+from metalswarm.model.node import Node, Role
 from metalswarm.swarm.plan import (
     BirthRecord,
     Initialise,
@@ -14,7 +14,6 @@ from metalswarm.swarm.plan import (
     LeaveAct,
     LeaveState,
     LeaveThenJoin,
-    ListedNode,
     LocalState,
     decide_join,
     plan_leave,
@@ -41,7 +40,7 @@ SOLE = LeaveState(
     state=LocalState.ACTIVE,
     node_id="a",
     in_cluster=True,
-    listed=(ListedNode("a", Role.MANAGER, down=False, drained=False),),
+    listed=(Node("a", "n1", voter=True),),
     managers=("a",),
     reachable=("a",),
 )

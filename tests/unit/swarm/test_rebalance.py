@@ -7,7 +7,8 @@ import pytest
 from metalswarm.model.node import Node
 from metalswarm.model.service import Service
 from metalswarm.model.task import Task
-from metalswarm.swarm.tasks.placement import gaining, update_seconds
+from metalswarm.swarm.supervision.durations import own_update_seconds
+from metalswarm.swarm.tasks.placement import gaining
 from tests.docker_entries import plain_service
 
 SHOP = plain_service("s", "shop", 4)
@@ -43,6 +44,10 @@ def test_nothing_moves_for_a_node_that_did_not_join_or_takes_no_work() -> None:
 
 
 def test_an_update_has_the_time_of_its_own_settings() -> None:
+    def update_seconds(replicas: int, *, parallelism: int, delay: int, monitor: int = 0) -> float:
+        config = {"Parallelism": parallelism, "Delay": delay * 10**9, "Monitor": monitor * 10**9}
+        return own_update_seconds(SHOP.scaled(replicas).with_spec(UpdateConfig=config), nodes=0)
+
     assert update_seconds(4, parallelism=1, delay=10) == 60
     assert update_seconds(5, parallelism=2, delay=0, monitor=1) == 3
     assert update_seconds(9, parallelism=0, delay=3) == 8
