@@ -2,22 +2,21 @@
 
 import ipaddress
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from pathlib import PurePosixPath
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from metalswarm.compose.checked import CheckedCluster, CheckedService, CheckedStack
 from metalswarm.compose.checking.conversion_checks import check_conversion
+from metalswarm.compose.checking.database_checks import check_one_server, check_shared_data
 from metalswarm.compose.checking.definition_checks import check_files, check_objects, check_service
 from metalswarm.compose.checking.label_checks import check_labels
 from metalswarm.compose.checking.overlay_size import check_overlay_sizes
 from metalswarm.compose.consul import PREFIX_VARIABLE, lacks_access, unset_variables
 from metalswarm.compose.generated.proxy import is_traefik
 from metalswarm.compose.remarks import stack_note
-from metalswarm.compose.services.databases import database_of, runs_database
 from metalswarm.compose.services.min_replicas import check_minimum
 from metalswarm.compose.services.replicas import check_replicas
-from metalswarm.compose.services.volumes import Consumer, consumers_in, mounts_in
+from metalswarm.compose.services.volumes import Consumer, consumers_in
 from metalswarm.compose.source import Source
 from metalswarm.compose.syntax.constraints import facts_of
 from metalswarm.compose.syntax.names import HTTPS
@@ -25,8 +24,7 @@ from metalswarm.compose.syntax.objects import object_name
 from metalswarm.compose.translating.project_notes import PASSWORD, password_cure
 from metalswarm.model.constraints import Constraint
 from metalswarm.model.finding import Finding
-from metalswarm.model.labels import DOMAIN, SHARED, STAYS_WITH
-from metalswarm.model.volume import Mount
+from metalswarm.model.labels import DOMAIN, STAYS_WITH
 from metalswarm.settings.checking.checks import ports_in_use
 from metalswarm.settings.checking.networks import overlays, parse_address
 from metalswarm.settings.models.features import feature_modules
@@ -69,7 +67,7 @@ def check_stacks(
         _check_log_options(service, fleet)
         _check_consul(service)
         _check_passwords(service)
-        _check_shared_data(service)
+        check_shared_data(service)
         notes += check_minimum(service)
         if label := _awaited_label(service):
             text = f"{service.name} runs on no host until one gets the label {label}"
@@ -81,7 +79,7 @@ def check_stacks(
     taken = ports_in_use(driver, spec.swarm.data_path_port, hosts)
     _check_ports(services, {**taken, spec.swarm.port: "the Docker API"})
     _check_makers(stacks)
-    _check_one_server(services)
+    check_one_server(services)
     if not problems.lines:  # it needs valid values
         _check_followers(stacks, services)
     _check_subnets(stacks, hosts, overlays(spec.swarm, {})["ingress"])
@@ -342,49 +340,3 @@ def _check_common_host(group: Sequence[CheckedService]) -> None:
         *others, last = constrained
         what = f"match no host that also takes {', '.join(map(str, others))}, but these services stay together"
         last.refuse(("deploy", "placement", "constraints"), what, f"constraints that one host meets, or {_OPT_OUT}")
-
-
-def _check_shared_data(service: CheckedService) -> None:
-    """Refuse the label that would let two servers of a known database write the same data."""
-    for mount in _data_mounts(service):
-        if mount.is_shared:
-            what = f"has the files of a database, which {SHARED} would let two servers write and destroy"
-            service.refuse_update(("volumes",), what, f"no such label on the volume {mount.source}", value=mount.target)
-
-
-def _check_one_server(services: Iterable[CheckedService]) -> None:
-    """Refuse replicas and services that would run side by side on the files of one database."""
-    first: dict[tuple[str, ...], CheckedService] = {}
-    for service in filter(_is_server, services):
-        for mount in (mount for mount in _data_mounts(service) if mount.source and "{{" not in mount.source):
-            harm = f"two servers would write the files in {mount.source}, and destroy them"
-            if service.replicas > 1 and service.labels.get(STAYS_WITH):
-                service.refuse_update(("deploy", "replicas"), f"is too many: {harm}", "1", value=service.replicas)
-            other = first.setdefault((mount.source, *_place_in(mount, service)), service)
-            if other is not service and mount.kind == "volume":
-                what = f"has the data of service {other.stack.name}_{other.name} too: {harm}"
-                service.refuse_update(("volumes",), what, "a volume of its own", value=mount.target)
-
-
-def _is_server(service: CheckedService) -> bool:
-    keeps_running = service.replicas > 0 and not service.declared.is_job
-    return keeps_running and runs_database(service.settings)
-
-
-def _own_directory(service: CheckedService) -> str:
-    return (service.settings.get("environment") or {}).get("PGDATA") or ""
-
-
-def _place_in(mount: Mount, service: CheckedService) -> tuple[str, ...]:
-    """Return what tells apart the directories of two servers in one volume."""
-    given = (volume for volume in service.settings["volumes"] if volume.get("target") == mount.target)
-    subpaths = (str((volume.get("volume") or {}).get("subpath") or "") for volume in given)
-    return _own_directory(service), *subpaths
-
-
-def _data_mounts(service: CheckedService) -> Iterator[Mount]:
-    own = _own_directory(service)
-    for mount in mounts_in(service.stack.name, service.stack.normal, service.settings):
-        has_data = database_of([mount.target]) or (own and PurePosixPath(own).is_relative_to(mount.target))
-        if has_data and not mount.read_only:
-            yield mount

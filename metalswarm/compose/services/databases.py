@@ -43,12 +43,19 @@ DATABASES = {
     "rabbitmq": Database("rabbitmq", ("/var/lib/rabbitmq",), ("RABBITMQ_DEFAULT_PASS",), "rabbitmqctl change_password"),
 }
 
-# Whole names, because `postgres-backup` is no server.
-_SERVER_IMAGES = (
-    *("postgres", "postgresql", "postgis", "pgvector", "timescaledb"),
-    *("mysql", "mariadb", "mongo", "mongodb", "rabbitmq", "redis", "valkey"),
+# Whole names, because `postgres-backup` is no server. Their directories are listed if `DATABASES` does not tell them.
+_POSTGRES_DATA = "/var/lib/postgresql/data"
+_SERVER_IMAGES = {
+    **dict.fromkeys(("postgres", "postgresql", "postgis", "pgvector", "pgvecto-rs", "timescaledb"), _POSTGRES_DATA),
+    "timescaledb-ha": "/home/postgres/pgdata/data",
+    **dict.fromkeys(("mysql", "mariadb", "mongo", "mongodb", "rabbitmq"), ""),
+    **dict.fromkeys(("redis", "redis-stack", "redis-stack-server", "valkey"), "/data"),
+}
+# A server's program where a command begins, also in a script and behind the entry point of its image.
+_SERVER_COMMAND = re.compile(
+    r"(^|[;&\n]|\b(ba)?sh -\w*c )\s*(exec\s+)?(\S*entrypoint\.sh\s+)?(\S*/)?"
+    r"(postgres|mysqld|mariadbd|mongod|rabbitmq-server|redis-server|valkey-server)(\s|$)"
 )
-_SERVERS = ("postgres", "mysqld", "mariadbd", "mongod", "rabbitmq-server", "redis-server", "valkey-server")
 
 
 def database_of(paths: Collection[str], image: str = "") -> str:
@@ -65,5 +72,14 @@ def runs_database(service: Mapping[str, Any]) -> bool:
     """Return True if a container runs the server of a database. Such an image also has the clients, which jobs use."""
     command = [*(service.get("entrypoint") or ()), *(service.get("command") or ())]
     if command and not command[0].startswith("-"):
-        return posixpath.basename(command[0]) in _SERVERS
-    return re.split("[:@]", posixpath.basename(service.get("image") or ""))[0] in _SERVER_IMAGES
+        return bool(_SERVER_COMMAND.search(" ".join(command)))
+    return _image_of(service) in _SERVER_IMAGES
+
+
+def data_directory(service: Mapping[str, Any]) -> str:
+    """Return the directory of a server's files, if its image's name or its variables tell it; else an empty string."""
+    return (service.get("environment") or {}).get("PGDATA") or _SERVER_IMAGES.get(_image_of(service), "")
+
+
+def _image_of(service: Mapping[str, Any]) -> str:
+    return re.split("[:@]", posixpath.basename(service.get("image") or ""))[0]

@@ -170,7 +170,8 @@ def local_device(options: Mapping[str, str]) -> str:
 
 def is_system_path(path: str) -> bool:
     """Return True if a path of a host holds no data."""
-    return f"{path}/".startswith(NO_DATA) or path.endswith((".sock", ".socket"))
+    plain = absolute(path) if path.startswith("/") else path  # as in `${ROOT}/srv` with `ROOT=/`
+    return f"{plain}/".startswith(NO_DATA) or path.endswith((".sock", ".socket"))
 
 
 def _describe(mount: Mount) -> str:

@@ -99,3 +99,69 @@ def test_two_servers_never_get_the_files_of_one_database(tmp_path, services, pla
 )
 def test_another_service_may_mount_the_files_of_a_database(tmp_path, other):
     assert not prepare(tmp_path, f"services:\n{postgres('db')}{postgres('other', other)}volumes: {{data: {{}}}}").harms
+
+
+NFS = "{driver_opts: {type: nfs, o: addr=nas.test, device: ':/pg'}}"
+APART = "labels: {metalswarm.stays-with: ''}"
+
+
+def bound_to(name, path, more=""):
+    return postgres(name, more).replace("data:/", f"{path}:/")
+
+
+def twice(image, target):
+    return "".join(f"  {name}: {{image: '{image}', volumes: ['data:{target}']}}\n" for name in ("db", "other"))
+
+
+@pytest.mark.parametrize(
+    ("services", "volume", "what"),
+    [
+        (postgres("db", "deploy: {replicas: 2}"), NFS, "replicas = 2"),
+        (postgres("db", "deploy: {replicas: 2}"), "{driver: glusterfs}", "replicas = 2"),
+        (postgres("db", "deploy: {mode: global}"), NFS, "gives it several tasks"),
+        (postgres("db", "deploy: {update_config: {order: start-first}}"), NFS, "allowed: stop-first"),
+        (postgres("db", "deploy: {mode: global, rollback_config: {order: start-first}}"), PLAIN, "allowed: stop-first"),
+        (postgres("db", f"deploy: {{replicas: 2, {APART}}}"), PLAIN, "`max_replicas_per_node: 1`"),
+        (bound_to("db", "/nas/pg", "deploy: {replicas: 2, labels: [metalswarm.pinned=false]}"), PLAIN, "replicas = 2"),
+        (bound_to("db", "/srv/pg") + bound_to("other", "//srv/pg/"), PLAIN, "shop_db too"),
+        (postgres("db") + postgres("other", "environment: {PGDATA: /var/lib/postgresql/data}"), PLAIN, "shop_db too"),
+        (
+            postgres("db") + postgres("other", "command: [sh, -c, 'a; exec docker-entrypoint.sh postgres']"),
+            PLAIN,
+            "too",
+        ),
+        (postgres("db") + postgres("other", "entrypoint: docker-entrypoint.sh, command: postgres"), PLAIN, "too"),
+        (twice("redis:8", "/data"), PLAIN, "shop_db too"),
+        (twice("timescale/timescaledb-ha:pg17", "/home/postgres/pgdata"), PLAIN, "shop_db too"),
+    ],
+)
+def test_no_other_storage_or_spelling_gives_two_servers_the_same_files(tmp_path, services, volume, what):
+    (harm,) = prepare(tmp_path, f"services:\n{services}volumes: {{data: {volume}}}").harms
+    assert what in harm
+    assert "two servers would write the files in" in harm
+
+
+def on(host):
+    return f"deploy: {{{APART}, placement: {{constraints: [node.hostname == {host}]}}}}"
+
+
+@pytest.mark.parametrize(
+    ("services", "volume"),
+    [
+        (postgres("db"), NFS),
+        (postgres("db", "deploy: {mode: global}"), PLAIN),
+        (postgres("db", "deploy: {update_config: {order: start-first}}"), PLAIN),
+        (postgres("db", f"deploy: {{replicas: 2, {APART}, placement: {{max_replicas_per_node: 1}}}}"), PLAIN),
+        (postgres("db", "deploy: {replicas: 2}"), "{labels: {metalswarm.disposable: 'true'}}"),
+        (postgres("db") + postgres("other", "command: [sh, -c, 'pg_dump -c postgres; psql -U postgres']"), PLAIN),
+        (bound_to("db", "/srv/pg", on("n1")) + bound_to("other", "/srv/pg", on("n2")), PLAIN),
+    ],
+)
+def test_servers_that_never_meet_are_accepted(tmp_path, services, volume):
+    assert not prepare(tmp_path, f"services:\n{services}volumes: {{data: {volume}}}").harms
+
+
+def test_a_path_with_two_leading_slashes_is_data(tmp_path):
+    prepared = prepare(tmp_path, f"services:\n{bound_to('db', '//srv/pg')}")
+    assert next(consumers_in("shop", prepared.normal["shop"])).written == ("shop_db.pinned",)
+    assert "order" not in prepared.normal["shop"]["services"]["db"]["deploy"]["update_config"]
