@@ -16,12 +16,14 @@ WITHHELD = "withheld"
 """Key of a Docker stack's plan: the withheld paths, by the `.dockerignore` that can decide about them."""
 
 _SECRET_NAME = re.compile(
-    r"\.env\.(?!.*(example|sample|template|dist)$).+|.*\.(env|dump|p12|pfx|tfstate)"
-    r"|\.(envrc|git-credentials|netrc|npmrc|pgpass|pypirc)"
+    r"(\.env[-_.](?!.*(example|sample|template|dist)$).+|.*\.(env|dump|p12|pfx|tfstate)"
+    r"|\.(envrc|git-credentials|netrc|npmrc|pgpass|pypirc))"
+    r"(~|\.(backup|bak|old|orig|bz2|gz|xz|zst))*"
 )
-# A PEM file, or the JSON file of a service account. Code that only mentions the header does not match.
+_SECRET_PATHS = (".aws/credentials", ".docker/config.json", ".kube/config")
+# A PEM file, a block in YAML, or the JSON file of a service account. Code that only mentions the header does not match.
 _PRIVATE_KEY = re.compile(
-    rb'(^|": ?")-----BEGIN [A-Z0-9 ]*PRIVATE KEY( BLOCK)?-----(\s|\\n|[\w-]+: .*\n)+[A-Za-z0-9+/]{40}', re.MULTILINE
+    rb'(^ *|": ?")-----BEGIN [A-Z0-9 ]*PRIVATE KEY( BLOCK)?-----(\s|\\n|[\w-]+: .*\n)+[A-Za-z0-9+/]{40}', re.MULTILINE
 )
 _SEARCHED_BYTES = 64 * 1024
 
@@ -87,9 +89,8 @@ def _looks_secret(file: Path) -> bool:
         return False
     with file.open("rb") as opened:
         start = opened.read(_SEARCHED_BYTES)
-    return bool(
-        start and (_SECRET_NAME.fullmatch(file.name) or (b"PRIVATE KEY" in start and _PRIVATE_KEY.search(start)))
-    )
+    has_secret_name = _SECRET_NAME.fullmatch(file.name) or any(map(file.match, _SECRET_PATHS))
+    return bool(start and (has_secret_name or (b"PRIVATE KEY" in start and _PRIVATE_KEY.search(start))))
 
 
 def decision(paths: Iterable[str], rules: str) -> str:

@@ -3,6 +3,7 @@
 import json
 import re
 import subprocess
+import textwrap
 from pathlib import Path
 
 import pytest
@@ -82,6 +83,15 @@ def test_files_that_look_secret_stay_out_until_a_line_names_them(tmp_path):
     (note,) = (note for note in prepared.notes if "the build" in note)
     assert f"does not get {', '.join(sorted([*names, *keys]))}, which may have secrets" in note
     assert context(built(tmp_path, {".dockerignore": "!certs\n!*.env\n!.npmrc"})) == {*harmless, ".npmrc"}
+
+
+@with_compose
+def test_copies_of_secret_files_and_the_logins_of_tools_stay_out(tmp_path):
+    copies = (".env-prod", ".env_prod", ".env~", "prod.env.bak", "shop.dump.gz", "terraform.tfstate.backup")
+    secret = dict.fromkeys((*copies, ".aws/credentials", "home/.docker/config.json"), "A=made-up")
+    secret["values.yaml"] = "key: |\n" + textwrap.indent(KEY, "  ")
+    harmless = dict.fromkeys((".env-example", ".environment", "config.json", "site.tar.gz"), "A=")
+    assert context(built(tmp_path, WEB | secret | harmless)) == {*harmless}
 
 
 @with_compose
