@@ -91,12 +91,12 @@ def _dotenv(files: StackFiles) -> Iterator[Difference]:
     for content in files.env_files.values():
         used.update(re.findall(r"^\s*(\w+)\s*$", content.decode(errors="replace"), re.MULTILINE))
     unset = used - files.environment.keys()
-    if names := ", ".join(sorted(unset & files.dotenv if files.is_dotenv_legible else unset)):
+    if names := ", ".join(sorted(unset & files.dotenv.names if files.is_dotenv_legible else unset)):
         what = f"{'sets' if files.is_dotenv_legible else 'is illegible, and may set'} {names}"
         cure = "the value in `environment` or `secrets` of the stack"
-        yield Difference(files.dotenv_path, 0, what, "would not be read", cure)
+        yield Difference(files.dotenv.path, 0, what, "would not be read", cure)
     implicit = unset & {*FIXED_VARIABLES, "COMPOSE_PROJECT_NAME"}
-    if own := implicit | {name for name in (*files.dotenv, *files.environment) if name.startswith("COMPOSE_")}:
+    if own := implicit | {name for name in (*files.dotenv.names, *files.environment) if name.startswith("COMPOSE_")}:
         yield Difference(files.first, 0, f"has the variable {', '.join(sorted(own))} of Docker Compose")
 
 

@@ -8,10 +8,9 @@ from metalswarm.compose.file_differences import Difference, find_differences
 from metalswarm.compose.meaning import ReadAs
 from metalswarm.compose.projects.program import GET_COMPOSE, find_compose
 from metalswarm.compose.projects.project import Workspace, read_project
-from metalswarm.compose.source import Source, StackFiles
+from metalswarm.compose.source import Source, StackFiles, unread_override
 from metalswarm.compose.translating.adaptation import adaptable_parts
 from metalswarm.compose.translating.project_notes import default_passwords
-from metalswarm.paths import is_file
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.sections.docker import DockerStackSpec
 from metalswarm.settings.values.keys import Path as Place
@@ -72,7 +71,15 @@ def _read_for_docker(
     if (source := files.source(name, problems)) is None:
         return None
     documents = [*files.documents.values()]
-    missing = "" if is_file(workspace.root / files.dotenv_path) else files.dotenv_path
-    faults = tuple(default_passwords(documents, files.environment, missing, read_as)) if missing else ()
-    adaptable = adaptable_parts(documents) if read_as else ()
-    return replace(source, read_as=read_as, adaptable=adaptable, missing_dotenv=missing, faults=faults)
+    dotenv = files.dotenv
+    # A variable that only `.env` sets is a difference, which `compose: false` has refused already.
+    values = {**dict.fromkeys(dotenv.names, "set"), **files.environment}
+    unread = unread_override(workspace.root, files.first, files.texts) if read_as else ""
+    return replace(
+        source,
+        read_as=read_as,
+        adaptable=adaptable_parts(documents) if read_as else (),
+        missing_dotenv="" if dotenv.exists else dotenv.path,
+        faults=tuple(default_passwords(documents, values, dotenv, read_as)),
+        notes=(unread,) if unread else (),
+    )

@@ -4,7 +4,7 @@ import errno
 import hashlib
 import os
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path, PurePosixPath
@@ -172,11 +172,33 @@ def read_file(path: Path) -> bytes:
     return content
 
 
+class Dotenv(NamedTuple):
+    """The `.env` beside the first file of a Docker stack."""
+
+    path: str
+    exists: bool
+    names: frozenset[str]
+
+    @classmethod
+    def beside(cls, root: Path, file: str) -> Dotenv:
+        path = os.path.join(os.path.dirname(file), ".env")
+        return cls(path, is_file(root / path), variables_in(root / path))
+
+
+def unread_override(root: Path, first: str, read: Collection[str]) -> str:
+    """Return a note about an override file that Compose would read by itself; empty without one."""
+    stem, suffix = os.path.splitext(first)
+    override = f"{stem}.override{suffix}"
+    if override in read or not is_file(root / override):
+        return ""
+    return f"{override} is not read; add it to `files` of the stack if you need it"
+
+
 class StackFiles:
     """The files of a Docker stack, as `docker stack` reads them.
 
     :ivar texts, documents: each Compose file as it is written, by path.
-    :ivar dotenv: names of the variables in the file `dotenv_path`, which only Docker Compose reads.
+    :ivar dotenv: only Docker Compose reads its values.
     :ivar is_dotenv_legible: False if that file may have other variables, because it is no readable UTF-8.
     :ivar problems: why `docker stack` cannot take the files.
     """
@@ -200,9 +222,8 @@ class StackFiles:
         self._plain, self._given = spec.environment, secret_values(spec, values, self.problems, place)
         self.environment = {**self._plain, **self._given}
         self.first = os.path.normpath(spec.files[0])
-        self.dotenv_path = os.path.join(os.path.dirname(self.first), ".env")
-        self.dotenv = variables_in(root / self.dotenv_path)
-        self.is_dotenv_legible = _is_legible(root / self.dotenv_path)
+        self.dotenv = Dotenv.beside(root, self.first)
+        self.is_dotenv_legible = _is_legible(root / self.dotenv.path)
         for number, path in enumerate(spec.files):
             try:
                 self._read(os.path.normpath(path))
@@ -241,7 +262,8 @@ class StackFiles:
         check_aliases(text)
         document = read_document(text)
         self.texts[path], self.documents[path] = text, document
-        for line, what, allowed in (*find_faults(document, self.environment, self.dotenv), *find_refused(document)):
+        faults = find_faults(document, self.environment, self.dotenv.names)
+        for line, what, allowed in (*faults, *find_refused(document)):
             self.problems.add(f"line {line}", what, allowed, file=path)
         self.awaited |= awaited_services(document)
         changed = older_forms(document)

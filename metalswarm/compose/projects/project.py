@@ -17,7 +17,7 @@ from metalswarm.compose.meaning import ReadAs
 from metalswarm.compose.output_cache import OutputCache
 from metalswarm.compose.projects.built_images import tag_built_images
 from metalswarm.compose.projects.program import FIXED_VARIABLES, Reading, find_compose, read_with_compose
-from metalswarm.compose.source import Fault, Source, read_file, secret_values, variables_in
+from metalswarm.compose.source import Dotenv, Fault, Source, read_file, secret_values, unread_override
 from metalswarm.compose.syntax.document import check_aliases, entries, read_document, texts, write_document
 from metalswarm.compose.syntax.variables import escape, substitute
 from metalswarm.compose.translating.container_routes import route_containers
@@ -28,6 +28,7 @@ from metalswarm.compose.translating.project_notes import (
     hidden_clients,
     undecodable_values,
     unknown_sections,
+    unset_in_ports,
     used_defaults,
 )
 from metalswarm.compose.translating.renaming import replace_dots
@@ -145,8 +146,7 @@ class _Project:
         self.documents: list[Mapping[str, Any]] = []
         self.first = self._files[0]
         self.folder = os.path.dirname(self.first)
-        self.dotenv = os.path.join(self.folder, ".env")
-        self.has_dotenv = is_file(self._root / self.dotenv)
+        self.dotenv = Dotenv.beside(self._root, self.first)
 
     @property
     def variables(self) -> dict[str, str]:
@@ -155,19 +155,14 @@ class _Project:
 
     @property
     def unread(self) -> str:
-        """Note about an override file that Compose would read by itself; empty without one."""
-        stem, suffix = os.path.splitext(self.first)
-        override = f"{stem}.override{suffix}"
-        if override in (*self._files, *self._texts) or not is_file(self._root / override):
-            return ""
-        return f"{override} is not read; add it to `files` of the stack if you need it"
+        return unread_override(self._root, self.first, (*self._files, *self._texts))
 
     def read(self) -> Reading:
         """Return Compose's reading.
 
         :raises SettingsError: a file is missing or wrong.
         """
-        self._read_variables(self.dotenv)
+        self._read_variables(self.dotenv.path)
         for path in self._files:
             self._follow(path, self.folder)
         # An external secret may be too long for a variable.
@@ -203,7 +198,7 @@ class _Project:
         if is_file(self._root / path):
             service = {"image": "none", "env_file": [escape(str((self._root / path).resolve()))]}
             # A value that refers to another variable may differ between `${NAME}` and `env_file: .env`.
-            names = sorted(variables_in(self._root / path)) if path == self.dotenv else []
+            names = sorted(self.dotenv.names) if path == self.dotenv.path else []
             services = {"variables": {"image": "none", "environment": names}, "values": service}
             text = write_document({"services": services})
             try:
@@ -270,19 +265,21 @@ class _Project:
         return "" if is_named or is_passed else "is in none of the files"
 
     @property
-    def _known(self) -> set[str]:
-        return {*self.variables, *FIXED_VARIABLES, "COMPOSE_PROJECT_NAME"}
+    def _known(self) -> dict[str, str]:
+        return {**FIXED_VARIABLES, "COMPOSE_PROJECT_NAME": self._name, **self.variables}
 
     def faults(self, reading: Reading) -> Iterator[Fault]:
-        """Yield what would lose a password."""
+        """Yield what would lose a password, or the address of a port."""
         given = "a value in that file, or in `environment` or `secrets` of the stack"
-        if reading.unset and not self.has_dotenv:
+        if reading.unset and not self.dotenv.exists:
             # As in a new clone, where the update would take away the passwords.
-            yield Fault((), f"no value for {', '.join(reading.unset)}, and there is no {self.dotenv}", given)
+            yield Fault((), f"no value for {', '.join(reading.unset)}, and there is no {self.dotenv.path}", given)
         elif passwords := ", ".join(filter(PASSWORD.search, reading.unset)):
-            yield Fault((), f"no value for {passwords} in {self.dotenv}", f"{given}; it may be empty")
-        if not self.has_dotenv:
-            yield from default_passwords(self.documents, self._known, self.dotenv, ReadAs.COMPOSE)
+            yield Fault((), f"no value for {passwords} in {self.dotenv.path}", f"{given}; it may be empty")
+        elif addresses := ", ".join(unset_in_ports(self.documents, reading.unset)):
+            what = f"no value for {addresses} in {self.dotenv.path}, so a port would be open to everyone"
+            yield Fault((), what, f"{given}; it may be empty")
+        yield from default_passwords(self.documents, self._known, self.dotenv, ReadAs.COMPOSE)
         for what in self._cut:
             allowed = (
                 "single quotes around the value to keep the word, `${NAME:-}` for an optional variable, or no such word"
@@ -293,8 +290,8 @@ class _Project:
         if reading.unset:
             yield f"variables without a value are empty: {', '.join(reading.unset)}"
         yield from (f"{what} has a variable without a value, which is empty" for what in self._emptied)
-        if not self.has_dotenv:
-            yield from used_defaults(self.documents, self._known, self.dotenv)
+        if not self.dotenv.exists:
+            yield from used_defaults(self.documents, self._known, self.dotenv.path)
         if self.unread:
             yield self.unread
         listed = self._paths(self.folder, re.findall("[^:]+", self.variables.get("COMPOSE_FILE", "")))
@@ -326,8 +323,8 @@ class _Project:
                 ((name, form) for name, value in private for form in _forms(value, commands)), public
             ),
             unshown=_names_by_value(self._from_env_files(document), public),
-            used_dotenv=self.dotenv if variables_in(self._root / self.dotenv) else "",
-            missing_dotenv="" if self.has_dotenv else self.dotenv,
+            used_dotenv=self.dotenv.path if self.dotenv.names else "",
+            missing_dotenv="" if self.dotenv.exists else self.dotenv.path,
             unread=self.unread,
             faults=tuple(result.faults) if result else (),
             implied=tuple(result.implied) if result else (),

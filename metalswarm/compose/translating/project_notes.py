@@ -2,12 +2,12 @@
 
 import re
 import shlex
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.meaning import ReadAs
-from metalswarm.compose.source import Fault
+from metalswarm.compose.source import Dotenv, Fault
 from metalswarm.compose.syntax.document import Text, entries, texts
 from metalswarm.compose.translating.translated import Translated
 from metalswarm.settings.sections.docker import DockerStackSpec
@@ -22,25 +22,32 @@ _PROPERTY = (
 PASSWORD = re.compile(rf"({_CREDENTIAL})\d*(?=_|$)(?!.*_({_PROPERTY})(_|$))", re.IGNORECASE)
 """Finds the names of variables that hold a credential. A later word may say that one only describes a credential."""
 
-_WITH_DEFAULT = re.compile(r"\$\{(\w+):?-[^}]")
+_WITH_DEFAULT = re.compile(r"\$\{(\w+)(:?)-[^}]")
 _SECTIONS = ("configs", "include", "name", "networks", "secrets", "services", "version", "volumes")
 # Servers that filter or log by the client's address: FTP, SSH, mail, DNS, HTTPS, syslog and SIP.
 _ADDRESS_MATTERS = frozenset((21, 22, 25, 53, 110, 143, 443, 465, 514, 587, 601, 853, 993, 995, 5060, 5061, 6514))
 
 
-def used_defaults(documents: Sequence[Mapping[str, Any]], known: Collection[str], dotenv: str) -> Iterator[str]:
+def used_defaults(documents: Sequence[Mapping[str, Any]], values: Mapping[str, str], dotenv: str) -> Iterator[str]:
     """Name the variables that get their default in a project without `.env`."""
-    if names := names_in_short(_with_default(documents, known)):
+    if names := names_in_short(sorted(_with_default(texts([*documents]), values))):
         yield f"there is no {dotenv}, so the defaults of {names} are used. Create it, empty if they are right"
 
 
 def default_passwords(
-    documents: Sequence[Mapping[str, Any]], known: Collection[str], dotenv: str, read_as: ReadAs | None
+    documents: Sequence[Mapping[str, Any]], values: Mapping[str, str], dotenv: Dotenv, read_as: ReadAs | None
 ) -> Iterator[Fault]:
-    """Refuse the passwords that get their default in a project without `.env`, as in a new clone."""
-    if names := [*filter(PASSWORD.search, _with_default(documents, known))]:
-        what = f"there is no {dotenv}, so {names_in_short(names)} would get the default that anybody can read"
-        yield Fault((), what, f"{password_cure(read_as)}; an empty file accepts the default")
+    """Refuse the passwords that get their default, as in a new clone or after a typing error in `.env`."""
+    assigned = (text for key, text in _assignments(documents) if PASSWORD.search(key))
+    names = {*filter(PASSWORD.search, _with_default(texts([*documents]), values)), *_with_default(assigned, values)}
+    if not names or (dotenv.exists and not dotenv.names):
+        return
+    harm = f"{names_in_short(sorted(names))} would get the default that anybody can read"
+    if dotenv.exists:
+        yield Fault((), f"{dotenv.path} lacks a value, so {harm}", f"{password_cure(read_as)}; it may be the default")
+    else:
+        allowed = f"{password_cure(read_as)}; an empty file accepts the default"
+        yield Fault((), f"there is no {dotenv.path}, so {harm}", allowed)
 
 
 def password_cure(read_as: ReadAs | None) -> str:
@@ -48,9 +55,25 @@ def password_cure(read_as: ReadAs | None) -> str:
     return f"a value in {'that file or in ' if read_as else ''}`secrets` of the stack"
 
 
-def _with_default(documents: Sequence[Mapping[str, Any]], known: Collection[str]) -> list[str]:
-    values = (text.replace("$$", "") for document in documents for text in texts(document))
-    return sorted({name for text in values for name in _WITH_DEFAULT.findall(text) if name not in known})
+def _with_default(written: Iterable[str], values: Mapping[str, str]) -> set[str]:
+    """With a colon, an empty value gets the default too."""
+    uses = (use for text in written for use in _WITH_DEFAULT.findall(text.replace("$$", "")))
+    return {name for name, colon in uses if name not in values or (colon and not values[name])}
+
+
+def _assignments(documents: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, str]]:
+    """Yield the name and the written value of each variable in `environment`, which may be a map or a list."""
+    for given in (keys.get("environment") for document in documents for _, keys in entries(document, "services")):
+        if isinstance(given, Mapping):
+            yield from ((str(name), value) for name, value in given.items() if isinstance(value, str))
+        else:
+            yield from (text.partition("=")[::2] for text in texts(given))
+
+
+def unset_in_ports(documents: Sequence[Mapping[str, Any]], unset: Collection[str]) -> list[str]:
+    """Return the variables without a value in `ports`. An empty address stands for all addresses."""
+    ports = [keys.get("ports") for document in documents for _, keys in entries(document, "services")]
+    return sorted({name for text in texts(ports) for name in re.findall(r"\$\{?(\w+)\b(?!:?[-+])", text)} & {*unset})
 
 
 def unknown_sections(document: Mapping[str, Any]) -> Iterator[str]:

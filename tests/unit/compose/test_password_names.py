@@ -2,6 +2,7 @@
 
 import pytest
 
+from metalswarm.compose.source import Dotenv
 from metalswarm.compose.syntax.document import read_document
 from metalswarm.compose.translating.project_notes import default_passwords
 from tests.unit.compose.projects import db
@@ -9,7 +10,7 @@ from tests.unit.compose.projects import db
 
 def is_refused(name: str) -> bool:
     document = read_document(db(f"environment: {{A: '${{{name}:-changeme}}'}}"))
-    return bool([*default_passwords([document], (), ".env", None)])
+    return bool([*default_passwords([document], {}, Dotenv(".env", False, frozenset()), None)])
 
 
 @pytest.mark.parametrize(
