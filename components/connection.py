@@ -4,7 +4,7 @@ from functools import partial
 from typing import Any
 
 import pulumi
-lazy from pulumi_command.remote import ConnectionArgs
+lazy from pulumi_command.remote import ConnectionArgs, ProxyConnectionArgs
 
 from metalswarm.components.internal.secrecy import kept_secret, stack_file_secrecy
 from metalswarm.providers.host_ready import HostReady
@@ -19,8 +19,6 @@ def connection(access: Access, ready: HostReady) -> ConnectionArgs:
 
     :raises SettingsError: the stack has no such SSH key.
     """
-    from pulumi_command.remote import ConnectionArgs, ProxyConnectionArgs
-
     jump, kept = access.jump, partial(kept_secret, stack_file_secrecy())
     return ConnectionArgs(
         host=kept(access.login_address),

@@ -4,34 +4,19 @@ from contextlib import nullcontext
 from typing import Any
 
 import pulumi
-from pulumi.dynamic import (
-    CheckResult,
-    ConfigureRequest,
-    CreateResult,
-    DiffResult,
-    Resource,
-    ResourceProvider,
-    UpdateResult,
-)
+from pulumi.dynamic import CheckResult, CreateResult, DiffResult, Resource, UpdateResult
 
 from metalswarm.cluster.preview import names_in_short
+from metalswarm.providers.resource import BaseProvider
 from metalswarm.runtime.provider import leftovers
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.spec import Fleet
 from metalswarm.stored.migrations.resources import migrate_properties
 
 
-class _Provider(ResourceProvider):
-    serialize_as_secret_always = False
-
-    def configure(self, req: ConfigureRequest) -> None:
-        process.configure(req.config._props)
-
+class _Provider(BaseProvider):
     def create(self, props: dict[str, Any]) -> CreateResult:
         return CreateResult(f"{props['owner']}/settings", {"owner": props["owner"]})
-
-    def diff(self, id_: str, olds: dict[str, Any], news: dict[str, Any]) -> DiffResult:
-        return DiffResult(changes=False)
 
 
 class AppliedSettingsProvider(_Provider):

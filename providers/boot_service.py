@@ -7,6 +7,7 @@ import pulumi
 from pulumi.dynamic import Resource
 
 from metalswarm.cluster.diff import BEGUN
+from metalswarm.errors import SILENT, HostError, HostFault, MetalError
 from metalswarm.providers.resource import HostResource
 from metalswarm.rollout.change import Operation
 from metalswarm.runtime.provider.process import process
@@ -24,7 +25,6 @@ class BootServiceProvider(HostResource):
         return f"{props['owner']}/boot/{decode(BootSpec, props['service']).subnet or 'any'}"
 
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
-        from metalswarm.errors import SILENT, MetalError
         from metalswarm.netboot.boot_host import ensure_service, remove_service
 
         ctx, boot = process.ctx(str(props["owner"])), decode(BootSpec, props["service"])
@@ -52,7 +52,6 @@ class BootServiceProvider(HostResource):
         self._remove(props, moves=False)
 
     def _remove(self, props: dict[str, Any], *, moves: bool) -> None:
-        from metalswarm.errors import SILENT, HostError, HostFault
         from metalswarm.netboot.boot_host import remove_service
 
         boot = decode(BootSpec, props["service"])

@@ -19,9 +19,7 @@ from metalswarm.cluster.dissolving import (
     refuse_unnamed,
     refuse_unseen,
 )
-from metalswarm.cluster.fleet_plan import (
-    FleetPlan as Plan,
-)
+from metalswarm.cluster.fleet_plan import FleetPlan as Plan
 from metalswarm.cluster.fleet_plan import (
     cut_off,
     dissolved,

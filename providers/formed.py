@@ -6,6 +6,7 @@ import pulumi
 from pulumi.dynamic import DiffResult, Resource
 
 from metalswarm.cluster.diff import plain
+from metalswarm.errors import PlanRefused
 from metalswarm.local.manual import manual
 from metalswarm.providers.resource import HostResource
 from metalswarm.runtime.provider.process import process
@@ -47,8 +48,6 @@ class ConsulFormedProvider(_Formed):
 
         This run may need no certificates, but the next one could break the cluster.
         """
-        from metalswarm.errors import PlanRefused
-
         if "authority" not in seen:
             return
         cluster = str(seen["cluster"])

@@ -1,13 +1,11 @@
 """Values that providers read from the inputs and outputs of their resources."""
 
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.access import Access
 from metalswarm.settings.codec import decode, encode
-
-T = TypeVar("T")
 
 
 def pinned_access(props: dict[str, Any]) -> Access:

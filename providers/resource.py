@@ -40,14 +40,25 @@ _NO_ACCESS = (*_SILENT, BmcFault.AUTH, HostFault.AUTH, HostFault.HOST_KEY)
 _NOT_READ = (OFF, "unreachable", "refused")
 
 
-class HostResource(ResourceProvider):
+class BaseProvider(ResourceProvider):
+    """Base class of all providers, also of those whose resource exists only in the state."""
+
+    # The serialised provider is a class reference and holds no secret, so encryption would only cost time.
+    serialize_as_secret_always = False
+
+    def configure(self, req: ConfigureRequest) -> None:
+        process.configure(req.config._props)
+
+    def diff(self, id_: str, olds: dict[str, Any], news: dict[str, Any]) -> DiffResult:
+        """Report no change: the engine stores the new inputs all the same."""
+        return DiffResult(changes=False)
+
+
+class HostResource(BaseProvider):
     """A resource of a host or cluster; create, update, read and delete each call one function in `metalswarm`.
 
     Subclasses have no attributes of their own, because the engine's state stores only a reference to the class.
     """
-
-    # The serialised provider is a class reference and holds no secret, so encryption would only cost time.
-    serialize_as_secret_always = False
 
     # The dataclass whose fields are the resource's inputs. The engine gets no field that has its default value.
     inputs: ClassVar[type | None] = None
@@ -139,9 +150,6 @@ class HostResource(ResourceProvider):
     def announce(self, change: Change, olds: dict[str, Any], news: dict[str, Any]) -> Change:
         """Complete a change for the summary of the preview."""
         return change
-
-    def configure(self, req: ConfigureRequest) -> None:
-        process.configure(req.config._props)
 
     def check(self, olds: dict[str, Any], news: dict[str, Any]) -> CheckResult:
         process.remember("host" if "host" in news else "cluster", str(news.get("host") or news.get("cluster")))

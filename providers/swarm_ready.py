@@ -3,22 +3,15 @@
 from typing import Any
 
 import pulumi
-from pulumi.dynamic import ConfigureRequest, CreateResult, DiffResult, Resource, ResourceProvider
+from pulumi.dynamic import CreateResult, Resource
 
+from metalswarm.providers.resource import BaseProvider
 from metalswarm.runtime.provider.process import process
 
 
-class SwarmReadyProvider(ResourceProvider):
-    serialize_as_secret_always = False
-
-    def configure(self, req: ConfigureRequest) -> None:
-        process.configure(req.config._props)
-
+class SwarmReadyProvider(BaseProvider):
     def create(self, props: dict[str, Any]) -> CreateResult:
         return CreateResult(str(props["swarm"]), {})
-
-    def diff(self, id_: str, olds: dict[str, Any], news: dict[str, Any]) -> DiffResult:
-        return DiffResult(changes=False)
 
     def delete(self, id_: str, props: dict[str, Any]) -> None:
         # Pulumi deletes it before everything else.

@@ -3,28 +3,20 @@
 from typing import Any
 
 import pulumi
-from pulumi.dynamic import CheckResult, CreateResult, DiffResult, Resource, ResourceProvider
+from pulumi.dynamic import CheckResult, CreateResult, Resource
 
+from metalswarm.providers.resource import BaseProvider
 from metalswarm.runtime.provider.destroying import prepare_destroy
 from metalswarm.runtime.provider.process import process
 
 
-class UsedConsentsProvider(ResourceProvider):
-    serialize_as_secret_always = False
-
-    def configure(self, req: pulumi.dynamic.ConfigureRequest) -> None:
-        process.configure(req.config._props)
-
+class UsedConsentsProvider(BaseProvider):
     def check(self, olds: dict[str, Any], news: dict[str, Any]) -> CheckResult:
         # With `--target`, the engine may leave out the plan. Such an update uses up nothing.
         return CheckResult({**(olds or {}), **news, **process.consents.at_success(str(news["owner"]))}, [])
 
     def create(self, props: dict[str, Any]) -> CreateResult:
         return CreateResult(f"{props['owner']}/consents", {"owner": props["owner"]})
-
-    def diff(self, id_: str, olds: dict[str, Any], news: dict[str, Any]) -> DiffResult:
-        """Report no change: the engine stores the new inputs all the same."""
-        return DiffResult(changes=False)
 
     def delete(self, id_: str, props: dict[str, Any]) -> None:
         process.refuse_destroy(str(props["owner"]))

@@ -2,20 +2,18 @@
 
 from collections.abc import Callable
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING
 
 import pulumi
+
+# Few programs need these, and the plugin takes half a second to import.
+lazy from pulumi_docker import Provider
 
 from metalswarm.components.internal.secrecy import kept_secret, stack_file_secrecy
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.secrets.secrecy import Secrecy
 from metalswarm.settings.secrets.seeds import seed_name
 from metalswarm.settings.spec import ClusterSpec, Fleet
-
-if TYPE_CHECKING:
-    from pulumi_docker import Provider
-
-    from metalswarm.docker.access import ApiAccess
+lazy from metalswarm.docker.access import ApiAccess, api_access
 
 
 def docker_access(cluster: ClusterSpec, fleet: Fleet, formed: pulumi.CustomResource) -> pulumi.Output[ApiAccess]:
@@ -24,8 +22,6 @@ def docker_access(cluster: ClusterSpec, fleet: Fleet, formed: pulumi.CustomResou
     :param formed: the plugin asks a manager when it gets the address, so it gets none before this exists.
     :raises SettingsError: no manager offers the Docker API, or the seed is missing.
     """
-    from metalswarm.docker.access import api_access
-
     given = {name: pulumi.Config("metalswarm").get(name) for name in map(seed_name, range(1, fleet.seed_number + 1))}
     credentials = Credentials.from_config({f"metalswarm:{name}": value for name, value in given.items() if value})
     access = api_access(fleet, cluster, credentials.seeds(), now=datetime.now(UTC))
@@ -42,8 +38,6 @@ def docker_provider(
 
     :param secrecy: returns the secrets among the settings, once `access` has a value.
     """
-    # Imported here, because few programs need it, and it takes half a second.
-    from pulumi_docker import Provider
 
     def secret(read: Callable[[ApiAccess], str]) -> pulumi.Output[str]:
         return pulumi.Output.secret(access.apply(read))

@@ -1,15 +1,14 @@
 """Registration of all components of a stack."""
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
 import pulumi
 
 from metalswarm.components.internal.consul_cluster import ConsulCluster
 from metalswarm.components.internal.docker_host import DockerHost
-from metalswarm.components.internal.hooks import register_hooks
-from metalswarm.components.internal.inputs import Secrets, fleet_for_hosts, fleet_plan_inputs, read_secrets
+from metalswarm.components.internal.inputs import Secrets, fleet_for_hosts, fleet_plan_inputs, hook_inputs, read_secrets
 from metalswarm.components.internal.ready_host import ReadyHost
 from metalswarm.components.internal.secrecy import encrypt_inputs, stack_file_secrecy
 from metalswarm.components.internal.stackengine import StackEngine
@@ -139,7 +138,7 @@ async def build_fleet(
         if host_ready is None:
             continue
         ready[name] = host_ready
-        hooks[name] = register_hooks(host, fleet, [Moment.READY], host_ready, host_ready, built.hosts[name])
+        hooks[name] = _register_hooks(host, fleet, [Moment.READY], host_ready, host_ready, built.hosts[name])
         if host.purpose.has_docker:
             built.docker[name] = DockerHost(host, fleet, host_ready, hooks[name], after)
             engines[name] = built.docker[name].engine
@@ -161,5 +160,26 @@ async def build_fleet(
     for name, host_ready in ready.items():
         host = fleet.hosts[name]
         below = built.swarms[host.cluster].nodes[name] if host.cluster else engines.get(name, host_ready)
-        register_hooks(host, fleet, [Moment.JOIN, Moment.LEAVE], below, host_ready, built.hosts[name])
+        _register_hooks(host, fleet, [Moment.JOIN, Moment.LEAVE], below, host_ready, built.hosts[name])
     return built
+
+
+def _register_hooks(
+    host: HostSpec,
+    fleet: Fleet,
+    moments: Collection[Moment],
+    below: pulumi.CustomResource,
+    ready: HostReady,
+    parent: ReadyHost,
+) -> list[Hook]:
+    """Register the hooks of these moments, which run one after the other.
+
+    :param below: they run when this resource exists, and again when it is replaced.
+    """
+    hooks: list[Hook] = []
+    for name, spec in host.hooks.items():
+        if spec.moment in moments:
+            inputs = hook_inputs(fleet, host.name, name, parent_id=below.id, host_key=ready.host_key)
+            own = pulumi.ResourceOptions(parent=parent, depends_on=hooks[-1:], protect=host.protected)
+            hooks.append(Hook(f"{host.name}.{name}", inputs, own))
+    return hooks

@@ -1,15 +1,12 @@
 """References of a component to hosts and other components."""
 
 from collections.abc import Sequence
-from typing import TypeVar
 
 import pulumi
 
 from metalswarm.components.internal.collection import Component
 from metalswarm.components.internal.fleet import BuiltFleet
 from metalswarm.settings.access import with_port
-
-C = TypeVar("C", bound=Component)
 
 
 def addresses(built: BuiltFleet, hosts: Sequence[str], port: int) -> list[str]:

@@ -1,6 +1,6 @@
 """The constraints that bind services to their volumes, and the actions of a deployment."""
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from metalswarm.actions import Action, Verb
@@ -66,21 +66,15 @@ def with_named_volumes(service: Service, mounts: Iterable[Mount], bound: Collect
 
 
 def service_actions(
-    cluster: str,
-    stacks: Iterable[Deployment],
-    before: Sequence[Service],
-    after: Sequence[Service],
-    seed: bytes,
-    deployed: Collection[str] = (),
+    cluster: str, stack: str, before: Sequence[Service], after: Sequence[Service], seed: bytes, deployed: Container[str]
 ) -> Iterator[Action]:
-    """Yield what the deployment of these stacks has done to their services.
+    """Yield what the deployment of a stack has done to its services.
 
     :param deployed: services of the last update. `docker stack deploy` by hand removes their owner.
     """
-    names = [stack.name for stack in stacks]
     # Docker drops the image's platforms when it deploys a service again. That restarts no task.
     sides = ([service.with_placement(Platforms=None) for service in side] for side in (before, after))
-    was, now = (digest_services(side, names, seed) for side in sides)
+    was, now = (digest_services(side, [stack], seed) for side in sides)
     jobs = {service.name for service in after if service.is_job}
     # A service that is taken over is new to this Pulumi stack.
     ours = {service.name for service in before if OWNER_LABEL in service.labels}

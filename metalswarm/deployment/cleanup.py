@@ -7,12 +7,8 @@ from metalswarm.actions import Action, Verb
 from metalswarm.advice import on_host
 from metalswarm.compose.deployment import Deployment
 from metalswarm.context import Context
-from metalswarm.deployment.manager import update_service
-from metalswarm.deployment.plan import (
-    Contents,
-    StackPlan,
-    find_leftovers,
-)
+from metalswarm.deployment.manager import await_swarm, update_service
+from metalswarm.deployment.plan import Contents, StackPlan, find_leftovers
 from metalswarm.docker.api import PASSING_ERRORS, DockerApi, EngineRefused
 from metalswarm.errors import ClusterError
 from metalswarm.model.labels import ONE_OFF_LABEL
@@ -20,9 +16,7 @@ from metalswarm.model.service import Service
 from metalswarm.model.snapshot import Snapshot
 from metalswarm.model.task import ALIVE
 from metalswarm.swarm.managers import Managers
-from metalswarm.swarm.supervision.durations import (
-    own_update_seconds,
-)
+from metalswarm.swarm.supervision.durations import own_update_seconds
 from metalswarm.swarm.supervision.removal import await_ended
 from metalswarm.swarm.supervision.scheduled import forget_removed_jobs
 from metalswarm.swarm.tasks.one_offs import abandoned_runs
@@ -37,14 +31,8 @@ def read_contents(api: DockerApi) -> Contents:
     return Contents(api.services(), api.networks(), api.secrets(), api.configs())
 
 
-def make_way(ctx: Context, cluster: str, managers: Managers, plan: StackPlan) -> None:
-    """Remove what goes, before anything new needs its ports, names or subnets."""
-    remove_services(ctx, cluster, managers, plan)
-    finish_removals(ctx, cluster, managers, plan)
-
-
 def remove_services(ctx: Context, cluster: str, managers: Managers, plan: StackPlan) -> None:
-    """Do the part of :func:`make_way` that waits for nothing."""
+    """Remove the services that go, before anything new needs their ports or names. This waits for nothing."""
     for name in plan.kept:
         ctx.run.progress(f"{cluster}: warning: service {name} is kept, because this Pulumi stack did not create it")
     for id_, name in plan.services.items():
@@ -86,13 +74,8 @@ def _give_up_ports(ctx: Context, managers: Managers, ports: Mapping[str, Collect
         return True
 
     longest = max(own_update_seconds(service, nodes) for service in services)
-    wait_until(
-        "the ports that change hands are free",
-        probe,
-        deadline=ctx.run.deadline(ctx.fleet.deadlines.drain + longest),
-        next_step="run `metalswarm status`, which names the cause",
-        passing=PASSING_ERRORS,
-    )
+    next_step = "run `metalswarm status`, which names the cause"
+    await_swarm(ctx, "the ports that change hands are free", probe, ctx.fleet.deadlines.drain + longest, next_step)
 
 
 def remove_unused(ctx: Context, cluster: str, managers: Managers, wanted: Sequence[Deployment]) -> None:
@@ -100,8 +83,7 @@ def remove_unused(ctx: Context, cluster: str, managers: Managers, wanted: Sequen
     with managers() as api:
         contents = _remove_ended_runs(api, read_contents(api))
         forget_removed_jobs(api, contents.configs, contents.services)
-    left = find_leftovers(wanted, contents, ctx.fleet.owner)
-    for kind, objects in (("networks", left.networks), ("secrets", left.secrets), ("configs", left.configs)):
+    for kind, objects in find_leftovers(wanted, contents, ctx.fleet.owner).items():
         for id_, name in objects.items():
             one = f"{kind.removesuffix('s')} {name}"
             ctx.run.progress(f"{cluster}: removing {one}")

@@ -2,11 +2,11 @@
 
 from metalswarm.consul.stack_tokens import await_authority, grant_access
 from metalswarm.context import Context
-from metalswarm.docker.api import PASSING_ERRORS
+from metalswarm.deployment.manager import await_swarm
 from metalswarm.locks import timeout
 from metalswarm.swarm.managers import any_manager
 from metalswarm.swarm.supervision.arrivals import arriving_hosts
-from metalswarm.wait import Pending, wait_until
+from metalswarm.wait import Pending
 
 
 class _ReadyConsuls(set[str]):
@@ -30,10 +30,4 @@ def _await_servers(ctx: Context, cluster: str) -> None:
             missing = [host for host in arriving_hosts(ctx, cluster, api) if host in servers]
         return Pending.awaiting(f"{', '.join(missing)} (a new Consul server)") if missing else True
 
-    wait_until(
-        "the new Consul servers have joined",
-        probe,
-        deadline=ctx.run.deadline(timeout(ctx, cluster)),
-        next_step="run `pulumi up` again, which continues",
-        passing=PASSING_ERRORS,
-    )
+    await_swarm(ctx, "the new Consul servers have joined", probe, timeout(ctx, cluster))

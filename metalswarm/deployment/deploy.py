@@ -16,7 +16,7 @@ from metalswarm.consul.stack_tokens import revoke_unused
 from metalswarm.context import Context
 from metalswarm.deployment.builds.stock import find_missing, remove_old_images
 from metalswarm.deployment.builds.supply import supply_images
-from metalswarm.deployment.cleanup import make_way, read_contents, remove_unused
+from metalswarm.deployment.cleanup import finish_removals, read_contents, remove_services, remove_unused
 from metalswarm.deployment.command import normalise_on
 from metalswarm.deployment.consul import prepare_consul
 from metalswarm.deployment.documents import Documents
@@ -204,7 +204,8 @@ def remove_stacks(ctx: Context, cluster: str, deployed: Collection[str] = ()) ->
     managers = any_manager(ctx, cluster)
     with managers() as api:
         plan = plan_stacks((), read_contents(api), ctx.fleet.owner, manager=api.host, deployed=deployed)
-    make_way(ctx, cluster, managers, plan)
+    remove_services(ctx, cluster, managers, plan)
+    finish_removals(ctx, cluster, managers, plan)
     remove_unused(ctx, cluster, managers, ())
 
 

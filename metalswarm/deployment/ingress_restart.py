@@ -12,9 +12,7 @@ from metalswarm.model.service import Service
 from metalswarm.model.service_state import Phase, ServiceState
 from metalswarm.model.task import Task, forced_updates
 from metalswarm.swarm.managers import Managers, any_manager
-from metalswarm.swarm.supervision.durations import (
-    own_update_seconds,
-)
+from metalswarm.swarm.supervision.durations import own_update_seconds
 from metalswarm.wait import Pending, wait_until
 
 _NO_NODE = "node.id==none"

@@ -8,9 +8,7 @@ from metalswarm.compose.deployment import Deployment
 from metalswarm.context import Context
 from metalswarm.deployment.command import deploy_on
 from metalswarm.deployment.images import has_hand_image, needed_registries
-from metalswarm.deployment.plan import (
-    newest_managers,
-)
+from metalswarm.deployment.plan import newest_managers
 from metalswarm.deployment.verify import await_rollbacks
 from metalswarm.docker.api import PASSING_ERRORS, DockerApi, EngineRefused, EngineSilent
 from metalswarm.errors import HostError
@@ -23,6 +21,7 @@ from metalswarm.swarm.tasks.jobs import successor_of
 from metalswarm.wait import Pending, wait_until
 
 _CONNECT_SECONDS = 8.0
+_CONTINUE = "run `pulumi up` again, which continues"
 # Answers of managers that elect a leader, or that change the same service at the same time.
 _PASSING_SIGNS = (
     "out of sequence",
@@ -44,6 +43,13 @@ class _Manager:
     @property
     def major(self) -> int:
         return int(self.version.partition(".")[0])
+
+
+def await_swarm(
+    ctx: Context, what: str, probe: Callable[[], bool | Pending], seconds: float, next_step: str = _CONTINUE
+) -> None:
+    """Repeat a probe that calls a manager, also through an election."""
+    wait_until(what, probe, deadline=ctx.run.deadline(seconds), next_step=next_step, passing=PASSING_ERRORS)
 
 
 def newest_manager(ctx: Context, cluster: str, managers: Managers) -> _Manager:
@@ -111,13 +117,8 @@ def update_service(
                 raise
         return True
 
-    wait_until(
-        f"a manager accepts the change of service {service}",
-        probe,
-        deadline=ctx.run.deadline(ctx.fleet.deadlines.swarm),
-        next_step="revert the edit, and run `pulumi up`" if rollback else "run `pulumi up` again, which continues",
-        passing=PASSING_ERRORS,
-    )
+    next_step = "revert the edit, and run `pulumi up`" if rollback else _CONTINUE
+    await_swarm(ctx, f"a manager accepts the change of service {service}", probe, ctx.fleet.deadlines.swarm, next_step)
 
 
 def write_spec(ctx: Context, managers: Managers, service: Service) -> None:
@@ -146,13 +147,7 @@ def renew_job(ctx: Context, managers: Managers, job: Service) -> None:
                 api.service_create(successor_of(job).spec, None)
         return True
 
-    wait_until(
-        f"a manager accepts the next run of job {job.name}",
-        probe,
-        deadline=ctx.run.deadline(ctx.fleet.deadlines.swarm),
-        next_step="run `pulumi up` again, which continues",
-        passing=PASSING_ERRORS,
-    )
+    await_swarm(ctx, f"a manager accepts the next run of job {job.name}", probe, ctx.fleet.deadlines.swarm)
 
 
 def forget_hand_image(ctx: Context, managers: Managers, service: Service, wanted: str) -> None:

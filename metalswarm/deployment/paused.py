@@ -4,7 +4,6 @@ The state cannot tell which version a killed update has deployed. So each servic
 """
 
 from collections.abc import Collection, Mapping
-from contextlib import suppress
 from dataclasses import replace
 
 from metalswarm.compose.deployment import Deployment
@@ -13,24 +12,19 @@ from metalswarm.context import Context
 from metalswarm.deployment.images import has_hand_image
 from metalswarm.deployment.manager import services_named
 from metalswarm.deployment.objects import with_labels
-from metalswarm.docker.api import PASSING_ERRORS
-from metalswarm.errors import ClusterError
+from metalswarm.deployment.verify import await_at_most
 from metalswarm.model.entries import Entry
 from metalswarm.model.labels import IMAGE_LABEL, VERSION_LABEL
 from metalswarm.model.service import Service
 from metalswarm.model.service_state import Phase, ServiceState, examine_service, spared_tasks
 from metalswarm.swarm.managers import Managers
 from metalswarm.swarm.supervision.services import diagnose
-from metalswarm.wait import Pending, wait_until
+from metalswarm.wait import Pending
 
 # A change of these keys of `deploy` starts the same tasks.
 _OUTSIDE_TASKS = ("labels", "replicas", "update_config", "rollback_config")
 # Another service of the stack may have been the cause. Swarm keeps restarting the new task, which then recovers.
 _RECOVERY_SECONDS, _PROOF_SECONDS = 45.0, 15.0
-
-
-class _StillFailing(ClusterError):
-    """A new task has not run for long enough."""
 
 
 def with_versions(stack: Deployment, seed: bytes) -> Deployment:
@@ -95,14 +89,7 @@ def await_recovery(
             Pending.awaiting(f"{min(failing)} (its paused update resumes if its new task works)") if failing else True
         )
 
-    with suppress(_StillFailing):
-        wait_until(
-            "the new tasks of paused updates work",
-            probe,
-            deadline=ctx.run.deadline(_RECOVERY_SECONDS),
-            fail=lambda late, seen: _StillFailing(late, seen=seen),
-            passing=PASSING_ERRORS,
-        )
+    await_at_most(ctx, "the new tasks of paused updates work", probe, _RECOVERY_SECONDS)
     problem = "its update stays paused, because the same version still fails and the old tasks work"
     return {name: replace(state, problem=problem) for name, state in diagnosed(ctx, cluster, managers, failing).items()}
 

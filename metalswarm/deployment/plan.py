@@ -376,17 +376,8 @@ class _Plan:
         return replace(stack, document=document)
 
 
-@dataclass(frozen=True)
-class Leftovers:
-    """Objects that no service uses any more, name by ID."""
-
-    networks: Mapping[str, str] = field(default_factory=dict)
-    secrets: Mapping[str, str] = field(default_factory=dict)
-    configs: Mapping[str, str] = field(default_factory=dict)
-
-
-def find_leftovers(wanted: Sequence[Deployment], seen: Contents, owner: str) -> Leftovers:
-    """Return the objects of these settings that no file has any more and no service uses.
+def find_leftovers(wanted: Sequence[Deployment], seen: Contents, owner: str) -> dict[str, dict[str, str]]:
+    """Return the objects of these settings that no file has any more and no service uses: by kind, name by ID.
 
     Secrets and configs of somebody else stay after a take-over, because nobody could restore their content.
 
@@ -414,7 +405,7 @@ def find_leftovers(wanted: Sequence[Deployment], seen: Contents, owner: str) -> 
             and entry.get("Scope", "swarm") == "swarm"
         }
 
-    return Leftovers(left("networks"), left("secrets"), left("configs"))
+    return {kind: left(kind) for kind in _KINDS}
 
 
 def newest_managers(nodes: Sequence[Node]) -> list[tuple[str, str]]:

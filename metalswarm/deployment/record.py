@@ -188,9 +188,6 @@ class Record:
         failure = {"digest": inputs["stacks"][stack], "services": sorted(services)}
         return replace(self, stopped={**self.stopped, stack: failure})
 
-    def with_failed_versions(self, versions: Mapping[str, str]) -> Record:
-        return replace(self, failed={**self.failed, **versions})
-
     def with_release(self, stack: str, digests: Mapping[str, str], inputs: _Props) -> Record:
         """Return the record after one stack's release has succeeded.
 

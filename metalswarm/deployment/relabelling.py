@@ -10,8 +10,8 @@ from dataclasses import replace
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.syntax.constraints import facts_of
 from metalswarm.context import Context
+from metalswarm.deployment.manager import await_swarm
 from metalswarm.deployment.release import Release
-from metalswarm.docker.api import PASSING_ERRORS
 from metalswarm.locks import timeout
 from metalswarm.model.constraints import read_constraint, with_volumes
 from metalswarm.model.node import Node
@@ -19,7 +19,7 @@ from metalswarm.model.service import Service
 from metalswarm.swarm.managers import Managers
 from metalswarm.swarm.spec import merged_labels
 from metalswarm.swarm.supervision.arrivals import expected_hosts
-from metalswarm.wait import Pending, wait_until
+from metalswarm.wait import Pending
 
 
 def await_labels(ctx: Context, cluster: str, managers: Managers, release: Release, live: Sequence[Service]) -> None:
@@ -35,13 +35,8 @@ def await_labels(ctx: Context, cluster: str, managers: Managers, release: Releas
         return Pending.awaiting(f"the new labels or role of {names_in_short(hosts)}") if hosts else True
 
     if moving:
-        wait_until(
-            "a node fits the new placement of each service",
-            probe,
-            deadline=ctx.run.deadline(timeout(ctx, cluster) * len(ctx.fleet.clusters[cluster].hosts)),
-            next_step="run `pulumi up` again, which continues",
-            passing=PASSING_ERRORS,
-        )
+        seconds = timeout(ctx, cluster) * len(ctx.fleet.clusters[cluster].hosts)
+        await_swarm(ctx, "a node fits the new placement of each service", probe, seconds)
 
 
 def _new_placements(release: Release, live: Sequence[Service]) -> Iterable[Sequence[str]]:

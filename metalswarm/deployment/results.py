@@ -1,6 +1,7 @@
 """Results of the releases of one update, which stay known if the update fails afterwards."""
 
 from collections.abc import Collection, Mapping
+from dataclasses import replace
 from typing import Any
 
 from metalswarm.deployment.record import Record, plans_in
@@ -29,4 +30,4 @@ class Results:
 
     def note_failed_versions(self, versions: Mapping[str, str]) -> None:
         """:param versions: by service whose own containers have failed."""
-        self.record = self.record.with_failed_versions(versions)
+        self.record = replace(self.record, failed={**self.record.failed, **versions})

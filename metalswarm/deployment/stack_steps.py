@@ -8,7 +8,7 @@ from functools import cache, partial
 from metalswarm.compose.services.stages import Stage
 from metalswarm.compose.syntax.names import HTTPS
 from metalswarm.deployment.changed import Bound, service_actions, with_bindings
-from metalswarm.deployment.cleanup import finish_removals, make_way, read_contents, remove_services
+from metalswarm.deployment.cleanup import finish_removals, read_contents, remove_services
 from metalswarm.deployment.dependencies import Clearing, awaited_stack, neighbours_of, plan_clearings
 from metalswarm.deployment.drift import digest_service
 from metalswarm.deployment.gate import UNPROVED
@@ -41,7 +41,7 @@ from metalswarm.wait import Pending, wait_until
 def release_stacks(steps: Steps, plan: StackPlan) -> None:
     """Take all stacks to the end of their releases. The errors are in the releases and in `steps.errors`."""
     steps.digests.update(steps.scope.recorded)
-    make_way(steps.ctx, steps.cluster, steps.managers, StackPlan(kept=plan.kept))
+    remove_services(steps.ctx, steps.cluster, steps.managers, StackPlan(kept=plan.kept))
     clearings = plan_clearings(plan, steps.releases, steps.before)
     by_stack = {release.name: clearing for clearing in clearings for release in clearing.releases}
     active = [release for release in steps.releases if release.stages]
@@ -99,7 +99,7 @@ class _StackSteps:
             steps.turn.note_new_volumes()
         after_jobs = release.waiting if len(release.stages) > 1 else ()
         stack = release.part(release.waiting)
-        images_before_deployment(ctx, self._cluster, self._managers, [stack], steps.before, after_jobs)
+        images_before_deployment(ctx, self._cluster, self._managers, stack, steps.before, after_jobs)
         # Swarm remembers one earlier version. A deployment during an update would make the unproved one that.
         await_rollbacks(ctx, self._managers, release.waiting)
         # A deployment would cut off a migration that an interrupted update has left running.
@@ -285,7 +285,7 @@ class _StackSteps:
         stack = replace(stack, document=with_jobs_as_services(stack.document))
         release.refusal = deploy_stack(ctx, cluster, self._managers, stack, self._resolve_rule())
         after, seed = read_services(self._managers, services), ctx.credentials.seed()
-        for action in service_actions(cluster, [stack], steps.before, after, seed, steps.digests):
+        for action in service_actions(cluster, stack.name, steps.before, after, seed, steps.digests):
             ctx.run.record(action)
         # Taken now, so that a change by hand during the wait does not become part of the record.
         steps.note_digests(after)

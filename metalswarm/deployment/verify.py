@@ -1,7 +1,7 @@
 """Which version of a service runs, according to its tasks."""
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 
 from metalswarm.advice import on_host
@@ -13,9 +13,7 @@ from metalswarm.model.service import Service
 from metalswarm.model.service_state import Phase, ServiceState, examine_service
 from metalswarm.model.task import Task
 from metalswarm.swarm.managers import Managers
-from metalswarm.swarm.supervision.durations import (
-    own_update_seconds,
-)
+from metalswarm.swarm.supervision.durations import own_update_seconds
 from metalswarm.swarm.supervision.steady import read_clock
 from metalswarm.wait import Pending, wait_until
 
@@ -92,16 +90,8 @@ def await_rollbacks(ctx: Context, managers: Managers, services: Collection[str])
 
     with managers() as api:
         durations = [own_update_seconds(service, len(api.nodes())) for service in undecided(api)]
-    if not durations:
-        return
-    with suppress(Late):
-        wait_until(
-            "Swarm has finished or rolled back its updates",
-            probe,
-            deadline=ctx.run.deadline(max(durations) + _NOTICE_SECONDS),
-            fail=Late.of,
-            passing=PASSING_ERRORS,
-        )
+    if durations:
+        await_at_most(ctx, "Swarm has finished or rolled back its updates", probe, max(durations) + _NOTICE_SECONDS)
 
 
 def await_running_job(ctx: Context, managers: Managers, job: Service) -> None:
@@ -126,16 +116,14 @@ def await_running_job(ctx: Context, managers: Managers, job: Service) -> None:
             return pending if starts.keys() & running(api).keys() else True
 
     limit = job.time_limit or ctx.fleet.deadlines.job
-    if age >= limit:
-        return
+    if age < limit:
+        await_at_most(ctx, f"the last run of job {job.name} has ended", probe, limit - age)
+
+
+def await_at_most(ctx: Context, what: str, probe: Callable[[], bool | Pending], seconds: float) -> None:
+    """Repeat a probe that calls a manager, and go on without an error when the time is over."""
     with suppress(Late):
-        wait_until(
-            f"the last run of job {job.name} has ended",
-            probe,
-            deadline=ctx.run.deadline(limit - age),
-            fail=Late.of,
-            passing=PASSING_ERRORS,
-        )
+        wait_until(what, probe, deadline=ctx.run.deadline(seconds), fail=Late.of, passing=PASSING_ERRORS)
 
 
 def _may_roll_back(service: Service) -> bool:

@@ -20,9 +20,10 @@ from metalswarm.rollout.leavers import (
     describe_leavers,
     describe_stopped_engines,
     find_leavers,
+    managed_engines,
 )
 from metalswarm.rollout.unfinished import Built
-from metalswarm.settings.spec import EngineRule, Fleet, OnLeave
+from metalswarm.settings.spec import Fleet, OnLeave
 from metalswarm.stored.volume_records import Known
 from metalswarm.volumes.previews.preview import describe_leftovers
 
@@ -206,8 +207,7 @@ class Destruction:
 
     def _stopped_engines(self) -> list[str]:
         if self._deleted.stored is None:
-            engines = (host for host in self.last.hosts.values() if host.purpose.has_docker)
-            hosts = {host.name for host in engines if host.engine is not EngineRule.KEEP}
+            hosts = managed_engines(self.last)
         else:
             stored = (*self._deleted.of("DockerEngine"), *self._deleted.killed)
             hosts = {engine.host for engine in stored if engine.kind == "DockerEngine" and not engine.props.get("keep")}

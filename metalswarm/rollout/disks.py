@@ -1,16 +1,18 @@
 """Lines of a preview about disks that are erased and systems that stay."""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from typing import NamedTuple, Protocol
+from typing import NamedTuple
 
 from metalswarm.actions import Step, Verb, on_hosts
 from metalswarm.cluster.fleet_plan import FleetPlan
 from metalswarm.cluster.preview import names_in_short
+from metalswarm.grouping import grouped
 from metalswarm.machine.plan import DiskLoss, disk_loss, is_left_alone
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.rollout.change import Change, Installed, Operation
 from metalswarm.settings.sections.installation import BootMethod, InstallSpec
 from metalswarm.settings.spec import Fleet, HostSpec
+lazy from metalswarm.stored.host_records import HostRecord
 
 # An installation restarts the host through its BMC.
 _POWER = (Verb.POWER_ON, Verb.POWER_OFF)
@@ -70,16 +72,7 @@ def untouched_leavers(new: Fleet) -> set[str]:
     return {name for name in new.unmanaged if is_left_alone(new, name)}
 
 
-class _Record(Protocol):
-    """Fields of :class:`metalswarm.stored.host_records.HostRecord` that the decision uses."""
-
-    @property
-    def installed(self) -> int: ...
-    @property
-    def wipe(self) -> bool: ...
-
-
-def known_loss(record: _Record | None, wanted: MachineSpec) -> tuple[DiskLoss, int]:
+def known_loss(record: HostRecord | None, wanted: MachineSpec) -> tuple[DiskLoss, int]:
     """Foresee the first boot of a host that the state does not know as installed.
 
     :param record: of this workstation about the host; None without one.
@@ -94,17 +87,11 @@ def known_loss(record: _Record | None, wanted: MachineSpec) -> tuple[DiskLoss, i
 
 def unfinished_hosts(changes: Collection[Change], installed: Mapping[str, Installed]) -> set[str]:
     """Return the hosts that an earlier update has begun to install, and whose system was never ready."""
-    begins = {
-        resource: {
-            change.host
-            for change in changes
-            # After a hold, a resource is updated that was never made.
-            if change.resource == resource and (change.operation is not Operation.UPDATE or "pending" in change.keys)
-        }
-        for resource in ("BootDevice", "Power", "HostReady")
-    }
-    begun = {host for host, each in installed.items() if each.begun}
-    return begun & (begins["Power"] | begins["HostReady"]) - begins["BootDevice"]
+    # After a hold, a resource is updated that was never made.
+    new = [change for change in changes if change.operation is not Operation.UPDATE or "pending" in change.keys]
+    unready = {change.host for change in new if change.resource in ("Power", "HostReady")}
+    unready -= {change.host for change in new if change.resource == "BootDevice"}
+    return unready & {host for host, system in installed.items() if system.begun}
 
 
 def describe_disks(
@@ -225,10 +212,7 @@ def _unknown_servers(new: Fleet, erased: Erased, changes: Collection[Change]) ->
 
 
 def _recognised_systems(changes: Collection[Change]) -> Iterator[Step]:
-    stays: dict[int, list[str]] = {}
-    for change in changes:
-        if change.stays:
-            stays.setdefault(change.stays, []).append(change.host)
+    stays = grouped((change.stays, change.host) for change in changes if change.stays)
     for generation, hosts in sorted(stays.items()):
         yield _line(hosts, f"not installed again, because generation {generation} of this stack is there")
 
@@ -242,51 +226,39 @@ def describe_kept_systems(
     systems = [(host, installed.get(name, Installed())) for name, host in sorted(new.hosts.items())]
     finished = [(host, system) for host, system in systems if host.name not in unfinished]
     staying = [(host, system) for host, system in finished if host.name not in reinstalled]
-    yield from _added_without_generation(old, new)
-    yield from _generation_too_low(old, finished)
-    yield from _system_needs_reinstall(staying)
-    yield from _storage_needs_reinstall(staying)
+    reasons = (
+        *sorted(_added_without_generation(old, new)),
+        *_generation_too_low(old, finished),
+        *_system_needs_reinstall(staying),
+        *_storage_needs_reinstall(staying),
+    )
+    return (f"{names_in_short(hosts)}: {text}" for text, hosts in grouped(reasons).items())
 
 
-def _added_without_generation(old: Fleet, new: Fleet) -> Iterator[str]:
-    by_system: dict[str, list[str]] = {}
-    for name, host in sorted(new.hosts.items()):
+def _added_without_generation(old: Fleet, new: Fleet) -> Iterator[tuple[str, str]]:
+    for name, host in new.hosts.items():
         if name not in old.hosts and host.install and host.install.system and not host.generation:
-            by_system.setdefault(host.install.system, []).append(name)
-    for system, hosts in sorted(by_system.items()):
-        yield f"{names_in_short(hosts)}: nothing is installed; `generation: 1` would install {system}"
+            yield f"nothing is installed; `generation: 1` would install {host.install.system}", name
 
 
-def _generation_too_low(old: Fleet, systems: Iterable[tuple[HostSpec, Installed]]) -> Iterator[str]:
-    by_generations: dict[tuple[int, int], list[str]] = {}
+def _generation_too_low(old: Fleet, systems: Iterable[tuple[HostSpec, Installed]]) -> Iterator[tuple[str, str]]:
     for host, installed in systems:
-        is_edited = host.name in old.hosts and old.hosts[host.name].generation != host.generation
-        if is_edited and host.generation <= installed.generation:
-            by_generations.setdefault((host.generation, installed.generation), []).append(host.name)
-    for (wanted, present), hosts in by_generations.items():
-        yield (
-            f"{names_in_short(hosts)}: not reinstalled by generation: {wanted}, because generation {present} is "
-            f"installed; use {present + 1} to reinstall"
-        )
+        wanted, present = host.generation, installed.generation
+        if host.name in old.hosts and old.hosts[host.name].generation != wanted and wanted <= present:
+            why = f"generation {present} is installed; use {present + 1} to reinstall"
+            yield f"not reinstalled by generation: {wanted}, because {why}", host.name
 
 
-def _system_needs_reinstall(systems: Iterable[tuple[HostSpec, Installed]]) -> Iterator[str]:
-    by_systems: dict[tuple[str, str], list[str]] = {}
+def _system_needs_reinstall(systems: Iterable[tuple[HostSpec, Installed]]) -> Iterator[tuple[str, str]]:
     for host, installed in systems:
         if installed.system and host.install and host.install.system not in ("", installed.system):
-            by_systems.setdefault((installed.system, host.install.system), []).append(host.name)
-    for (present, wanted), hosts in by_systems.items():
-        yield f"{names_in_short(hosts)}: {present} stays; increase `generation` to install {wanted}"
+            yield f"{installed.system} stays; increase `generation` to install {host.install.system}", host.name
 
 
-def _storage_needs_reinstall(systems: Iterable[tuple[HostSpec, Installed]]) -> Iterator[str]:
-    hosts = [
-        host.name
-        for host, installed in systems
-        if installed.generation and host.install and str(host.install.storage or "") != installed.storage
-    ]
-    if hosts:
-        yield f"{names_in_short(hosts)}: the disks stay as they are; increase `generation` to apply `storage`"
+def _storage_needs_reinstall(systems: Iterable[tuple[HostSpec, Installed]]) -> Iterator[tuple[str, str]]:
+    for host, installed in systems:
+        if installed.generation and host.install and str(host.install.storage or "") != installed.storage:
+            yield "the disks stay as they are; increase `generation` to apply `storage`", host.name
 
 
 def _by_install(

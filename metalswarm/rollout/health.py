@@ -1,7 +1,7 @@
 """Health of one host in its swarm and in Consul, before and after a disruption."""
 
-from collections.abc import Callable, Collection, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Collection
+from contextlib import AbstractContextManager
 from dataclasses import replace
 
 from metalswarm.cluster.preview import names_in_short
@@ -90,14 +90,12 @@ class NodeHealth:
             self._swarm, self.node, self.is_manager = local.swarm, local.node, local.role is Role.MANAGER
         return local
 
-    @contextmanager
-    def manager(self, *, briefly: Collection[str] = ()) -> Iterator[tuple[DockerApi, View] | None]:
+    def manager(self, *, briefly: Collection[str] = ()) -> AbstractContextManager[tuple[DockerApi, View] | None]:
         """Connect to a reachable manager of the swarm. The host itself is tried last.
 
         :param briefly: see :meth:`ReachableManagers.open`.
         """
-        with self._managers.open(self._swarm, briefly=briefly) as found:
-            yield found
+        return self._managers.open(self._swarm, briefly=briefly)
 
     def forget_given_up(self) -> bool:
         """Return True if the settings abandoned the host's old swarm and its managers created a new one.

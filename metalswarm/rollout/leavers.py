@@ -13,7 +13,7 @@ from metalswarm.machine.plan import DeleteReason, is_left_alone, leave_action, p
 from metalswarm.machine.spec import MachineSpec, generation_of
 from metalswarm.rollout.unfinished import Built, Resource
 from metalswarm.settings.codec import decode
-from metalswarm.settings.spec import Fleet, OnLeave, PowerState
+from metalswarm.settings.spec import EngineRule, Fleet, OnLeave, PowerState
 
 
 @dataclass(frozen=True)
@@ -95,6 +95,13 @@ def describe_deleted_cluster(cluster: str, name: str, hosts: Collection[str]) ->
     # The last managers and dead hosts take no step to leave.
     ends = [Action(verb, cluster, "*") for verb in (Verb.REMOVE_SERVICE, Verb.OUTAGE)]
     return Step(f"{line}; {sentence(sorted(hosts), 'leaves')}", may=[*line.will, *line.may, *ends])
+
+
+def managed_engines(fleet: Fleet) -> set[str]:
+    """Return the hosts whose Docker Engine this stack installs, restarts and stops."""
+    return {
+        name for name, host in fleet.hosts.items() if host.purpose.has_docker and host.engine is not EngineRule.KEEP
+    }
 
 
 def describe_stopped_engines(hosts: Collection[str], erased: Collection[str]) -> Iterator[Step]:

@@ -10,6 +10,9 @@ from metalswarm.machine.plan import DiskLoss
 from metalswarm.rollout.change import Change
 from metalswarm.settings.spec import Fleet
 
+# It loads pydantic, which the resource classes must not.
+lazy from metalswarm.settings.models.tuning import HOOK as TUNING
+
 
 @dataclass(frozen=True)
 class Restart:
@@ -84,10 +87,6 @@ def _in_first_drain(changes: Sequence[Change], hook_drains: Callable[[Change], b
 
 
 def _is_tuning(change: Change) -> bool:
-    from metalswarm.settings.models.tuning import (
-        HOOK as TUNING,  # it loads pydantic, which the resource classes must not
-    )
-
     return change.hook is not None and change.hook.name == TUNING
 
 

@@ -1,6 +1,6 @@
 """Lines of a preview about the Docker stacks of all clusters."""
 
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 
 from metalswarm.actions import Action, Step, Verb
@@ -9,6 +9,7 @@ from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.compose.syntax.names import PORTAINER_AGENTS
 from metalswarm.rollout.unfinished import Built
+from metalswarm.settings.spec import Fleet
 
 
 def with_registered(
@@ -27,13 +28,8 @@ def describe_losses(
 ) -> Iterator[Step]:
     """Describe stacks and services that are removed or interrupted."""
     yield from _without_stacks(old, new, built)
-    yield from _of_each(new, updates, StacksUpdate.losses)
+    yield from describe_each(new.fleet, updates, StacksUpdate.losses)
     yield from _taken_back(old, new, updates)
-
-
-def describe_additions(new: FleetPlan, updates: Mapping[str, StacksUpdate]) -> Iterator[Step]:
-    """Describe changes that interrupt nothing."""
-    yield from _of_each(new, updates, StacksUpdate.additions)
 
 
 _RESOURCES = {"DockerStacks": "the deployment of Docker stacks"}
@@ -74,10 +70,11 @@ def describe_clusters(new: FleetPlan, updates: Mapping[tuple[str, str], Collecti
             yield Step(text, may=[Action(Verb.REBALANCE, cluster, "*")])
 
 
-def _of_each(
-    new: FleetPlan, updates: Mapping[str, StacksUpdate], describe: Callable[[StacksUpdate], Iterator[Step]]
+def describe_each(
+    fleet: Fleet, updates: Mapping[str, StacksUpdate], describe: Callable[[StacksUpdate], Iterable[Step]]
 ) -> Iterator[Step]:
-    for name, cluster in new.fleet.clusters.items():
+    """Yield one kind of lines for the Docker stacks of each cluster, with that cluster as their subject."""
+    for name, cluster in fleet.clusters.items():
         yield from (line.about([name], f"{cluster.name}: {line}") for line in describe(updates[name]))
 
 

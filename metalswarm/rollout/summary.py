@@ -13,6 +13,7 @@ from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.docker.spec import PROXY_BOOLEANS, EngineSpec
 from metalswarm.docker.store import CONTAINERD_ROOT, may_use_containerd
 from metalswarm.features.plan import FEATURES
+from metalswarm.grouping import grouped
 from metalswarm.machine.plan import DeleteReason, DiskLoss
 from metalswarm.rollout.change import Change, Installed, Operation
 from metalswarm.rollout.disks import Erased, describe_disks, describe_kept_systems, erased_hosts, unfinished_hosts
@@ -23,10 +24,11 @@ from metalswarm.rollout.leavers import (
     describe_leavers,
     describe_stopped_engines,
     find_leavers,
+    managed_engines,
 )
 from metalswarm.rollout.restarts import describe_restarts, plan_restarts
-from metalswarm.rollout.services import describe_additions, describe_losses, with_registered
-from metalswarm.rollout.unfinished import Built, describe_due, describe_redeployments, describe_repairs
+from metalswarm.rollout.services import describe_each, describe_losses, with_registered
+from metalswarm.rollout.unfinished import Built, describe_due, describe_repairs
 from metalswarm.settings.sections.fencing import Fence
 from metalswarm.settings.spec import EngineRule, Fleet, HostSpec
 from metalswarm.stored.volume_records import Known
@@ -109,7 +111,7 @@ class _Summary:
         self._leaving = find_leavers(DeleteReason.REMOVED, old.fleet, new.fleet, built)
         self._repairs = [
             *describe_repairs(old.fleet, new.fleet, self._changes, built),
-            *describe_redeployments(new.fleet, self._stacks),
+            *describe_each(new.fleet, self._stacks, StacksUpdate.repetitions),
         ]
         self._named: set[str] = set()
 
@@ -142,7 +144,7 @@ class _Summary:
         yield from describe_adaptations(self._new, self._changes)
         yield from self._power()
         yield from self._unreachable_leavers()
-        yield from describe_additions(self._plans[1], self._stacks)
+        yield from describe_each(self._new, self._stacks, StacksUpdate.additions)
         for feature in FEATURES:
             yield from feature.describe_services(self._old, self._new, self._stacks)
         yield from self._boot_services()
@@ -320,8 +322,7 @@ class _Summary:
         made = self._hosts_with("DockerEngine", Operation.CREATE, Operation.REPLACE)
         made -= {*self._reinstalled, *(change.host for change in self._changes if change.power)}
         made -= unfinished_hosts(self._changes, self._installed)
-        wanted = (spec for name, spec in self._new.hosts.items() if name in made and spec.purpose.has_docker)
-        managed = {spec.name for spec in wanted if spec.engine is not EngineRule.KEEP}
+        managed = made & managed_engines(self._new)
         had = {name for name, spec in self._old.hosts.items() if spec.purpose.has_docker}
         for hosts, what in ((managed - had, "is installed, or restarts"), (managed & had, "restarts,")):
             if hosts:
@@ -331,8 +332,7 @@ class _Summary:
     def _first_engines(self, new_systems: set[str]) -> Iterator[Step]:
         """Name the hosts that get their first engine together with a new system."""
         had = {name for name, spec in self._old.hosts.items() if spec.purpose.has_docker}
-        wanted = (self._new.hosts[name] for name in sorted((new_systems & self._new.hosts.keys()) - had))
-        if hosts := [spec.name for spec in wanted if spec.purpose.has_docker and spec.engine is not EngineRule.KEEP]:
+        if hosts := sorted((new_systems & managed_engines(self._new)) - had):
             yield Step(f"{names_in_short(hosts)}: Docker Engine is installed")
 
     def _rest(self) -> Iterator[Step]:
@@ -377,11 +377,7 @@ class _Summary:
                 left.setdefault(change.host, set()).update(
                     key for key in change.keys if (change.host, key) not in told and key not in implied
                 )
-        found: dict[tuple[str, ...], list[str]] = {}
-        for host, keys in left.items():
-            if keys:
-                found.setdefault(tuple(sorted(keys)), []).append(host)
-        return found
+        return grouped((tuple(sorted(keys)), host) for host, keys in left.items() if keys)
 
     def _hooks(self) -> Iterator[Step]:
         """Name the commands of hooks and where they run. Those that drain a host are named already."""
@@ -423,9 +419,7 @@ def _says(was: Member | None, will: Member | None) -> bool:
 
 
 def describe_adaptations(fleet: Fleet, changes: Collection[Change]) -> Iterator[Step]:
-    managed = {
-        name for name, host in fleet.hosts.items() if host.purpose.has_docker and host.engine is not EngineRule.KEEP
-    }
+    managed = managed_engines(fleet)
     changes = [change for change in changes if change.host in managed]
     if hosts := sorted(change.host for change in changes if _may_mount_images(fleet, change)):
         yield Step(

@@ -10,8 +10,8 @@ from typing import Any, NamedTuple
 from metalswarm.actions import Action, Step, Verb, on_hosts
 from metalswarm.cluster.diff import BEGUN
 from metalswarm.cluster.preview import leaving, names_in_short, sentence
-from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.docker.spec import EngineSpec
+from metalswarm.grouping import grouped
 from metalswarm.rollout.change import Change
 from metalswarm.rollout.disks import untouched_leavers
 from metalswarm.settings.codec import decode
@@ -158,11 +158,8 @@ def _unfinished_parts(last: Fleet, now: Fleet, changes: Collection[Change], buil
 
 def _repair_lines(why: str, parts: Collection[_Part]) -> Iterator[Step]:
     """Yield a line for each group of hosts that need the same repairs."""
-    groups: dict[tuple[str, ...], list[str]] = {}
-    for host in sorted({part.host for part in parts}):
-        if kinds := tuple(kind for kind in _REPAIRS if _Part(kind, host) in parts):
-            groups.setdefault(kinds, []).append(host)
-    for kinds, hosts in groups.items():
+    repairs = {part.host: tuple(kind for kind in _REPAIRS if _Part(kind, part.host) in parts) for part in parts}
+    for kinds, hosts in grouped((kinds, host) for host, kinds in sorted(repairs.items()) if kinds).items():
         may = [Action(verb, host, "*") for host in hosts for kind in kinds for verb in _REPAIRS[kind][1]]
         what = "; ".join(_REPAIRS[kind][0] for kind in kinds)
         yield Step(f"{names_in_short(hosts)}: {why}, so {what}", may=may)
@@ -181,9 +178,3 @@ def _may_act(kind: str, host: str, last: Fleet, now: Fleet, built: Built) -> boo
         stored = (*built.of("Hook"), *killed)
         return any(spec.hooks for spec in specs) or any(one.host == host and one.kind == kind for one in stored)
     return True
-
-
-def describe_redeployments(now: Fleet, updates: Mapping[str, StacksUpdate]) -> Iterator[Step]:
-    """Describe the repetition of deployments that did not finish. Their services may be in any state between."""
-    for name, cluster in now.clusters.items():
-        yield from (line.about([name], f"{cluster.name}: {line}") for line in updates[name].repetitions())

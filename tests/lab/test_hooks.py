@@ -12,7 +12,7 @@ from tests.lab.stack import LabStack
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
 COVERS = (
-    "components/internal/hooks.py",
+    "components/internal/fleet.py",
     "providers/hook.py",
     "metalswarm/rollout/hooks.py",
     "metalswarm/host/job.py",

@@ -4,6 +4,7 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from metalswarm.compose.builds.spec import TAG_DIGITS
+from metalswarm.grouping import grouped
 from metalswarm.model.constraints import read_constraint, with_volumes
 from metalswarm.model.labels import BUILT_LABEL, FOR_HOSTS, IMAGE_LABEL
 from metalswarm.model.node import Node
@@ -21,11 +22,8 @@ def hosts_by_architecture(placements: Iterable[Sequence[str]], nodes: Sequence[N
     :param placements: the constraints of each service.
     """
     machines = {node.arch for constraints in placements for node in _possible_nodes(constraints, nodes)}
-    hosts: dict[str, list[str]] = {}
-    for node in sorted(nodes, key=lambda node: (not node.open, node.wanted_role == "manager", node.host)):
-        if node.arch in machines:
-            hosts.setdefault(_ARCHITECTURES.get(node.arch, node.arch), []).append(node.host)
-    return hosts
+    ranked = sorted(nodes, key=lambda node: (not node.open, node.wanted_role == "manager", node.host))
+    return grouped((_ARCHITECTURES.get(node.arch, node.arch), node.host) for node in ranked if node.arch in machines)
 
 
 def _possible_nodes(texts: Sequence[str], nodes: Sequence[Node]) -> list[Node]:
@@ -46,14 +44,11 @@ def delivered_image(service: Service) -> str:
 def used_images(services: Iterable[Service]) -> set[str]:
     """Return the images that services run, and those that a rollback would run."""
     versions = (version for service in services for version in (service, service.previous) if version)
-    return {version.image.partition("@")[0] for version in versions}
+    return {version.image_name for version in versions}
 
 
 def surplus_images(newest_first: Iterable[str], used: Collection[str], keep: int) -> Iterator[str]:
     """Yield the unused built images beyond the `keep` newest of each repository."""
-    repositories: dict[str, list[str]] = {}
-    for image in newest_first:
-        if built := _BUILT.fullmatch(image):
-            repositories.setdefault(built[1], []).append(image)
+    repositories = grouped((built[1], image) for image in newest_first if (built := _BUILT.fullmatch(image)))
     for images in repositories.values():
         yield from (image for image in images[keep:] if image not in used)

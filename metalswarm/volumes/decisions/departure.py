@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from enum import Enum
 
 from metalswarm.compose.services.volumes import is_pin
+from metalswarm.grouping import grouped
 from metalswarm.settings.sections.limits import Limits
 from metalswarm.volumes.decisions.doubts import is_abandoned
 
@@ -77,10 +78,7 @@ class Departure:
         return [volume for volume, fate in self.fates.items() if fate in fates]
 
     def by_obstacle(self, *fates: Fate) -> dict[Obstacle, list[str]]:
-        stuck: dict[Obstacle, list[str]] = {}
-        for volume in self.volumes(*fates):
-            stuck.setdefault(self.obstacles[volume], []).append(volume)
-        return stuck
+        return grouped((self.obstacles[volume], volume) for volume in self.volumes(*fates))
 
 
 def plan_departure(source: Source, volumes: Iterable[str], limits: Limits, no_place: Obstacle | None) -> Departure:

@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from metalswarm.errors import PlanRefused
+from metalswarm.grouping import grouped
 from metalswarm.settings.sections.limits import Limits
 from metalswarm.volumes.stock.census_spec import DATA, Copy, Usage
 
@@ -76,9 +77,7 @@ def restore_by_hand(host: str) -> str:
 
 def describe_choices(choices: Iterable[Choice], limits: Limits) -> str:
     """Return a sentence for each aim. Its edit keeps the present entries, except those that contradict it."""
-    by_aim: dict[str, list[Choice]] = {}
-    for choice in choices:
-        by_aim.setdefault(choice.aim, []).append(choice)
+    by_aim = grouped((choice.aim, choice) for choice in choices)
     sentences = []
     for aim, same in by_aim.items():
         abandon = [entry for one in same for entry in one.abandon]

@@ -1,13 +1,12 @@
 """Survey of the data on a cluster's hosts, including data that cannot be bound."""
 
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from metalswarm.compose.services.volumes import Consumer, is_disposable
 from metalswarm.context import Context
 from metalswarm.deployment.image_volumes import names_in_swarm
-from metalswarm.errors import ClusterError, HostError
-from metalswarm.host.connection import connect_quietly
+from metalswarm.grouping import grouped
 from metalswarm.stored.volume_records import Known, digest_members
 from metalswarm.volumes.decisions.plan import find_groups, unbound_data
 from metalswarm.volumes.decisions.snapshots import restored_from
@@ -15,16 +14,7 @@ from metalswarm.volumes.records.hosts import RunNotes, list_hosts
 from metalswarm.volumes.records.observe import SwarmVolumes
 from metalswarm.volumes.stock.census import take_census
 from metalswarm.volumes.stock.census_spec import Kind
-from metalswarm.volumes.stock.copies import list_anonymous, off_limits
-
-
-@dataclass(frozen=True)
-class _HostFacts:
-    """The fields of :class:`Known` that only the hosts can tell."""
-
-    remote: Collection[str]
-    anonymous: Mapping[str, tuple[str, ...]]
-    devices: Mapping[str, str]
+from metalswarm.volumes.stock.copies import ask_anonymous
 
 
 def survey(ctx: Context, cluster: str, seen: SwarmVolumes, last: Known, *, ask_hosts: bool) -> Known:
@@ -36,23 +26,19 @@ def survey(ctx: Context, cluster: str, seen: SwarmVolumes, last: Known, *, ask_h
         facts = _ask_hosts(ctx, seen, last)
     else:
         remote = {*last.remote, *ctx.shared(RunNotes).remote.get(cluster, ())}
-        facts = _HostFacts(remote.difference(seen.bindings), last.anonymous, last.devices)
+        facts = replace(last, remote=tuple(sorted(remote.difference(seen.bindings))))
     # A service that was deployed by hand is bound when its host is drained or leaves.
     consumers = seen.managed(None, [node.host for node in seen.nodes])
     groups = find_groups(consumers, seen.bindings, list_hosts(ctx, cluster, seen), facts.remote)
     bindable = {name for group in groups for name in group.volumes}
-    return Known(
+    return replace(
+        facts,
         members=digest_members(ctx.fleet, cluster),
         hosts=_hosts_of_volumes(seen, consumers, bindable),
         # A constraint may hold the value of a secret.
         consumers=tuple(replace(one, constraints=(), labels={}) for group in groups for one in group.consumers),
         by_hand=tuple(sorted(seen.by_hand)),
-        remote=tuple(sorted(facts.remote)),
         unbound=_hosts_of_unbound_data(seen, facts, bindable),
-        anonymous=facts.anonymous,
-        warned=last.warned,
-        rivals=last.rivals,
-        devices=facts.devices,
         homes=_homes(ctx, cluster, seen, last, ask_hosts=ask_hosts),
         replaced=_replaced(ctx, seen, last),
         replicas=_hosts_of_replicas(ctx, cluster, seen, last),
@@ -70,7 +56,7 @@ def _hosts_of_replicas(ctx: Context, cluster: str, seen: SwarmVolumes, last: Kno
     return {volume: tuple(sorted(names)) for volume, names in hosts.items() if names}
 
 
-def _ask_hosts(ctx: Context, seen: SwarmVolumes, last: Known) -> _HostFacts:
+def _ask_hosts(ctx: Context, seen: SwarmVolumes, last: Known) -> Known:
     """Ask one host of each service for its anonymous volumes, and for the definitions of its unbound ones."""
     anonymous = _anonymous(ctx, seen, last.anonymous)
     unbound, hosts = set[str](), set[str]()
@@ -81,7 +67,7 @@ def _ask_hosts(ctx: Context, seen: SwarmVolumes, last: Known) -> _HostFacts:
     census = take_census(ctx, hosts)
     remote = {name for name in unbound if census.is_remote(name, hosts)}
     devices = {name: path for stock in census.stocks.values() for name, path in stock.devices.items()}
-    return _HostFacts(remote, anonymous, devices)
+    return replace(last, remote=tuple(sorted(remote)), anonymous=anonymous, devices=devices)
 
 
 def _hosts_of_volumes(seen: SwarmVolumes, consumers: Collection[Consumer], bindable: Collection[str]) -> dict[str, str]:
@@ -94,9 +80,7 @@ def _hosts_of_volumes(seen: SwarmVolumes, consumers: Collection[Consumer], binda
     return hosts | {name: binding.host for name, binding in seen.bindings.items()}
 
 
-def _hosts_of_unbound_data(
-    seen: SwarmVolumes, facts: _HostFacts, bindable: Collection[str]
-) -> dict[str, tuple[str, ...]]:
+def _hosts_of_unbound_data(seen: SwarmVolumes, facts: Known, bindable: Collection[str]) -> dict[str, tuple[str, ...]]:
     managed = {service.name: service for service in seen.managed()}
     hosts = {}
     for listed in seen.consumers:
@@ -122,10 +106,7 @@ def _replaced(ctx: Context, seen: SwarmVolumes, last: Known) -> dict[str, tuple[
     for name, binding in seen.bindings.items():
         if restored_from(binding.copy):
             copies.update((host, name) for host in binding.abandoned)
-    replaced: dict[str, tuple[str, ...]] = {}
-    for host, name in sorted(copies):
-        replaced[host] = (*replaced.get(host, ()), name)
-    return replaced
+    return {host: tuple(names) for host, names in grouped(sorted(copies)).items()}
 
 
 def _homes(
@@ -138,10 +119,7 @@ def _homes(
     former -= {(name, host) for name, one in seen.bindings.items() for host in one.abandoned}
     census = take_census(ctx, {host for name, host in former if ask_hosts or last.hosts.get(name) == host})
     kept = {(name, host) for name, host in former if host not in census.stocks or name in census.marked_on(host)}
-    homes: dict[str, tuple[str, ...]] = {}
-    for name, host in sorted(bound | kept):
-        homes[name] = (*homes.get(name, ()), host)
-    return homes
+    return {name: tuple(hosts) for name, hosts in grouped(sorted(bound | kept)).items()}
 
 
 def _anonymous(ctx: Context, seen: SwarmVolumes, last: Mapping[str, tuple[str, ...]]) -> dict[str, tuple[str, ...]]:
@@ -150,14 +128,11 @@ def _anonymous(ctx: Context, seen: SwarmVolumes, last: Mapping[str, tuple[str, .
     asked = set()
     for service in seen.by_name:
         for host in seen.running_on(service):
-            if service not in found and host not in asked and not off_limits(ctx, host):
+            if service not in found and host not in asked:
                 asked.add(host)
-                try:
-                    listed = list_anonymous(connect_quietly(ctx, host))
+                if (listed := ask_anonymous(ctx, host)) is not None:
                     for name in (name for name in seen.by_name if host in seen.running_on(name)):
                         found[name] = {volume.path for volume in listed if volume.service == name}
-                except (ClusterError, HostError) as error:
-                    ctx.run.progress(f"{host}: cannot list its anonymous volumes ({error.brief})")
     paths = {service: _with_data(seen, service, found.get(service, last.get(service, ()))) for service in seen.by_name}
     return {service: own for service, own in paths.items() if own}
 

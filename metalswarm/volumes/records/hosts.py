@@ -11,10 +11,11 @@ from metalswarm.compose.syntax.constraints import facts_of
 from metalswarm.context import Context
 from metalswarm.deployment.deploy import read_stacks
 from metalswarm.deployment.image_volumes import image_notes, names_in_swarm
+from metalswarm.grouping import grouped
 from metalswarm.model.labels import HOST_LABEL
 from metalswarm.settings.spec import Availability
 from metalswarm.swarm.spec import merged_labels
-from metalswarm.volumes.decisions.related import find_related
+from metalswarm.volumes.decisions.plan import find_related
 from metalswarm.volumes.records.observe import SwarmVolumes
 from metalswarm.volumes.spec import Host
 
@@ -122,10 +123,7 @@ def _is_expected(ctx: Context, host: str) -> bool:
 def list_hosts(ctx: Context, cluster: str, seen: SwarmVolumes) -> list[Host]:
     """Return the members of the settings, and the other nodes of the swarm."""
     notes = ctx.shared(RunNotes)
-    tasks: dict[str, list[Consumer]] = {}
-    for consumer in seen.consumers:
-        for host in seen.running_on(consumer.name):
-            tasks.setdefault(host, []).append(consumer)
+    tasks = grouped((host, consumer) for consumer in seen.consumers for host in seen.running_on(consumer.name))
     # Nodes that were joined by hand stay.
     found = {node.host: Host(node.host, node, keeps=HOST_LABEL not in node.labels) for node in seen.nodes}
     for spec in ctx.fleet.members(cluster):

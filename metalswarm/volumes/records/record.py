@@ -8,6 +8,7 @@ from metalswarm.context import Context
 from metalswarm.docker.api import PASSING_ERRORS, DockerApi, EngineRefused
 from metalswarm.model.constraints import with_volumes
 from metalswarm.model.labels import HERE, PINNED, VOLUME_LABEL
+from metalswarm.model.service import Service
 from metalswarm.model.volume import Binding
 from metalswarm.settings.codec import encode
 from metalswarm.swarm.labels import Changes, change_labels
@@ -107,15 +108,18 @@ class Record:
 
         self.ask(call)
 
-    def pin(self, service: str) -> None:
-        """Give a service the label of a pin, which restarts no task. Jobs are left out, as in :meth:`constrain`."""
+    def edit(self, service: str, change: Callable[[Service], Service | None]) -> None:
+        """Change a service, if it still exists. `change` returns None for no change."""
 
         def call(api: DockerApi) -> None:
-            current = api.service(service)
-            if current and current.replicas is not None:
-                api.service_update(current.with_labels({PINNED: "true"}))
+            if (current := api.service(service)) and (changed := change(current)):
+                api.service_update(changed)
 
         self.ask(call)
+
+    def pin(self, service: str) -> None:
+        """Give a service the label of a pin, which restarts no task. Jobs are left out, as in :meth:`constrain`."""
+        self.edit(service, lambda current: None if current.replicas is None else current.with_labels({PINNED: "true"}))
 
     def constrain(self, service: str, *, volumes: Collection[str] = (), own: Sequence[str] | None = None) -> None:
         """Change the constraints of a service. Swarm keeps a task whose node meets them.
@@ -127,17 +131,17 @@ class Record:
         :param own: replace the user's constraints.
         """
 
-        def call(api: DockerApi) -> None:
-            current = api.service(service)
-            if current is None or current.replicas is None:
-                return
+        def change(current: Service) -> Service | None:
+            if current.replicas is None:
+                return None
             wanted = with_volumes(current.constraints if own is None else own, {*current.bound_volumes, *volumes})
             if with_volumes(wanted) != with_volumes(current.constraints):
                 self.ctx.shared(RunNotes).placed_early.add(self.cluster)
-            if wanted != current.constraints:
-                placed = current.with_constraints(wanted)
-                if current.starts_first and consumer_of(current).exclusive:
-                    placed = placed.with_spec(UpdateConfig={**current.spec["UpdateConfig"], "Order": "stop-first"})
-                api.service_update(placed)
+            if wanted == current.constraints:
+                return None
+            placed = current.with_constraints(wanted)
+            if current.starts_first and consumer_of(current).exclusive:
+                placed = placed.with_spec(UpdateConfig={**current.spec["UpdateConfig"], "Order": "stop-first"})
+            return placed
 
-        self.ask(call)
+        self.edit(service, change)

@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 from enum import StrEnum
 from functools import cached_property
 
+from metalswarm.grouping import grouped
 from metalswarm.settings.sections.requirements import spell_size
 
 
@@ -200,8 +201,4 @@ class Census:
 
     @cached_property
     def _copies(self) -> dict[str, list[Copy]]:
-        found: dict[str, list[Copy]] = {}
-        for host in sorted(self.stocks):
-            for copy in self.stocks[host].copies:
-                found.setdefault(copy.volume, []).append(copy)
-        return found
+        return grouped((copy.volume, copy) for host in sorted(self.stocks) for copy in self.stocks[host].copies)

@@ -7,7 +7,7 @@ starts with a volume that has no `_data`, so no other copy can be used by mistak
 import json
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 from typing import Any
 
@@ -15,7 +15,7 @@ from metalswarm.compose.services.volumes import is_pin, local_device
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.docker.data import data_folder
-from metalswarm.errors import ClusterError
+from metalswarm.errors import ClusterError, HostError
 from metalswarm.host.connection import BRIEF_SECONDS, connect_quietly
 from metalswarm.host.marker import read_marker
 from metalswarm.host.script import HostScript
@@ -42,16 +42,6 @@ class _OnDisk:
     taken: tuple[str, ...] = ()
 
 
-@dataclass(frozen=True)
-class _Engine:
-    """The data directory of a Docker Engine, and the fields of :class:`Stock` that its API tells."""
-
-    root: str
-    running: bool
-    remote: frozenset[str] = frozenset()
-    devices: Mapping[str, str] = field(default_factory=dict)
-
-
 def off_limits(ctx: Context, host: str) -> str:
     """Return why a host must not be contacted, or an empty string."""
     facts = ctx.fleet.facts(host)
@@ -66,18 +56,17 @@ def read_stock(ctx: Context, access: Access) -> Stock:
     :raises HostError: the host does not answer.
     """
     ssh = connect_quietly(ctx, access)
-    engine = _ask_engine(ctx, ssh)
-    disk = _LIST_COPIES.ask(ssh, _OnDisk, engine.root)
+    root, engine = _ask_engine(ctx, ssh)
+    disk = _LIST_COPIES.ask(ssh, _OnDisk, root)
     remote = engine.remote.union(disk.remote)
     copies = filter(None, (_copy(access.host, line) for line in disk.copy))
-    return Stock(
+    return replace(
+        engine,
         # `_data` of a remote volume is only a mount point.
-        tuple(copy for copy in copies if not (copy.volume in remote and copy.kind is DATA)),
-        remote,
-        engine.running,
+        copies=tuple(copy for copy in copies if not (copy.volume in remote and copy.kind is DATA)),
+        remote=remote,
         in_swarm=disk.swarm,
         closed=frozenset(disk.closed) - remote,
-        devices=engine.devices,
         mounts=frozenset(disk.remote),
         taken=frozenset(disk.taken),
     )
@@ -91,16 +80,17 @@ def other_owner(ctx: Context, access: Access, stock: Stock) -> str:
     return marker.data_owner if marker and marker.data_owner != ctx.fleet.owner else ""
 
 
-def _ask_engine(ctx: Context, ssh: Ssh) -> _Engine:
+def _ask_engine(ctx: Context, ssh: Ssh) -> tuple[str, Stock]:
+    """Return the data directory of a Docker Engine, and the part of its stock that its API tells."""
     try:
         with DockerApi(ssh, timeout=BRIEF_SECONDS) as api:
             root = str(api.info()["DockerRootDir"])
             volumes = api.request("GET", "/volumes").json().get("Volumes") or ()
     except ClusterError:
-        return _Engine(data_folder(ssh, ctx.fleet.docker.data_root).path, running=False)
+        return data_folder(ssh, ctx.fleet.docker.data_root).path, Stock(running=False)
     remote = frozenset(volume["Name"] for volume in volumes if volume["Driver"] != "local" or volume.get("Options"))
     devices = {volume["Name"]: path for volume in volumes if (path := local_device(volume.get("Options") or {}))}
-    return _Engine(root, running=True, remote=remote, devices=devices)
+    return root, Stock(remote=remote, devices=devices)
 
 
 def _copy(host: str, line: str) -> Copy | None:
@@ -116,7 +106,16 @@ def _copy(host: str, line: str) -> Copy | None:
     return Copy(host, volume, directory, has_data, marker if marker.lineage else None, has_marker_file=bool(text))
 
 
-def list_anonymous(ssh: Ssh) -> list[Anonymous]:
+def ask_anonymous(ctx: Context, host: str) -> list[Anonymous] | None:
+    """Return the anonymous volumes of a host; None if it cannot be asked."""
+    try:
+        return None if off_limits(ctx, host) else _list_anonymous(connect_quietly(ctx, host))
+    except (ClusterError, HostError) as error:
+        ctx.run.progress(f"{host}: cannot list its anonymous volumes ({error.brief})")
+        return None
+
+
+def _list_anonymous(ssh: Ssh) -> list[Anonymous]:
     """Return the anonymous volumes of the tasks on a host, including those that their images declare."""
     with DockerApi(ssh) as api:
         return [

@@ -5,18 +5,17 @@ copied, and the named volume has every write from that moment on. Then the servi
 """
 
 from collections.abc import Collection, Mapping, Sequence
+from functools import partial
 
 from metalswarm.actions import Action, Verb
 from metalswarm.advice import restart_docker
 from metalswarm.compose.services.image_volumes import services_of
 from metalswarm.deployment.changed import with_named_volumes
 from metalswarm.deployment.image_volumes import image_notes
-from metalswarm.docker.api import DockerApi
-from metalswarm.errors import ClusterError, HostError
-from metalswarm.host.connection import connect_quietly
+from metalswarm.grouping import grouped
 from metalswarm.model.service import Service
 from metalswarm.model.task import ALIVE
-from metalswarm.model.volume import Binding, Mount
+from metalswarm.model.volume import Binding
 from metalswarm.parallel import in_parallel
 from metalswarm.volumes.decisions.anonymous import Naming
 from metalswarm.volumes.inspecting.review import refuse
@@ -27,7 +26,7 @@ from metalswarm.volumes.records.observe import SwarmVolumes
 from metalswarm.volumes.records.record import Record
 from metalswarm.volumes.stock.census import take_census
 from metalswarm.volumes.stock.census_spec import DATA, Anonymous, Kind, Marker
-from metalswarm.volumes.stock.copies import Volume, list_anonymous, off_limits
+from metalswarm.volumes.stock.copies import Volume, ask_anonymous
 from metalswarm.wait import Pending, wait_until
 
 
@@ -78,11 +77,11 @@ def _of_tasks(
     answers: Mapping[str, Sequence[Anonymous]], seen: SwarmVolumes, services: Collection[str]
 ) -> dict[str, list[Anonymous]]:
     """Return the volumes of these services, by service. Tasks that Swarm is stopping are left out."""
-    wanted, found = {task.id for task in seen.tasks if task.wanted == "running"}, dict[str, list[Anonymous]]()
-    for volume in (volume for listed in answers.values() for volume in listed):
-        if volume.service in services and volume.task in wanted:
-            found.setdefault(volume.service, []).append(volume)
-    return found
+    wanted = {task.id for task in seen.tasks if task.wanted == "running"}
+    volumes = (volume for listed in answers.values() for volume in listed)
+    return grouped(
+        (volume.service, volume) for volume in volumes if volume.service in services and volume.task in wanted
+    )
 
 
 def _has_replicas(service: Service) -> bool:
@@ -95,16 +94,8 @@ def _first(hosts: Collection[str]) -> str:
 
 def _ask(record: Record, hosts: Collection[str]) -> dict[str, Sequence[Anonymous]]:
     """Return the anonymous volumes of each host that answers."""
-    ctx = record.ctx
-
-    def ask(host: str) -> Sequence[Anonymous] | None:
-        try:
-            return None if off_limits(ctx, host) else list_anonymous(connect_quietly(ctx, host))
-        except (ClusterError, HostError) as error:
-            ctx.run.progress(f"{host}: cannot list its anonymous volumes ({error.brief})")
-            return None
-
-    return {host: listed for host, listed in in_parallel(ask, sorted(hosts)).items() if listed is not None}
+    answers = in_parallel(partial(ask_anonymous, record.ctx), sorted(hosts))
+    return {host: listed for host, listed in answers.items() if listed is not None}
 
 
 def give_names(record: Record, seen: SwarmVolumes, namings: Sequence[Naming]) -> None:
@@ -120,7 +111,7 @@ def give_names(record: Record, seen: SwarmVolumes, namings: Sequence[Naming]) ->
                 bindings[mount.source] = _bind(record, seen, naming, volume)
         record.write(bindings)
         record.label()
-        _mount(record, service, [*naming.volumes.values()], bindings)
+        record.edit(service, partial(with_named_volumes, mounts=[*naming.volumes.values()], bound=bindings))
         _await_new_tasks(record, seen.by_name[service], naming.volumes)
         for host in {binding.host for binding in bindings.values()}:
             await_running(record, [service], host)
@@ -143,14 +134,6 @@ def _bind(record: Record, seen: SwarmVolumes, naming: Naming, volume: Anonymous)
     Volume(record.ctx, volume.host, name).mark(DATA, marker)
     given_up = tuple(host for host in naming.rivals(volume) if host != volume.host)
     return Binding(volume.host, node.id if node else "", copy=marker.id, abandoned=given_up)
-
-
-def _mount(record: Record, service: str, mounts: Sequence[Mount], bound: Collection[str]) -> None:
-    def call(api: DockerApi) -> None:
-        if current := api.service(service):
-            api.service_update(with_named_volumes(current, mounts, bound))
-
-    record.ask(call)
 
 
 def _await_new_tasks(record: Record, service: Service, volumes: Collection[Anonymous]) -> None:

@@ -6,6 +6,7 @@ from itertools import chain
 
 from metalswarm.context import Context
 from metalswarm.errors import PlanRefused
+from metalswarm.grouping import grouped
 from metalswarm.machine.fencing import refuse_running
 from metalswarm.model.volume import Binding
 from metalswarm.swarm.image_supply.prefetch import image_before_move
@@ -35,11 +36,7 @@ _NOWHERE = Obstacle(
 
 
 def _by_host(seen: SwarmVolumes, group: Group) -> dict[str, list[str]]:
-    found: dict[str, list[str]] = {}
-    for name in group.volumes:
-        if name in seen.bindings:
-            found.setdefault(seen.bindings[name].host, []).append(name)
-    return found
+    return grouped((seen.bindings[name].host, name) for name in group.volumes if name in seen.bindings)
 
 
 def _departure(ctx: Context, now: Review, volumes: Sequence[str], host: str, no_place: Obstacle | None) -> Departure:

@@ -9,7 +9,7 @@ from metalswarm.compose.deployment import deployment_of
 from metalswarm.compose.prepare import Prepared
 from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.deployment.changed import with_bindings
-from metalswarm.volumes.decisions.related import find_related
+from metalswarm.volumes.decisions.plan import find_related
 from tests.unit.compose.projects import SEED, prepare, services
 
 pytestmark = pytest.mark.usefixtures("compose_bin")

@@ -85,7 +85,7 @@ def test_stacks_run_at_the_same_time_and_report_on_the_resource_of_their_caller(
 
 def test_the_proxy_gets_its_image_before_the_port_is_closed_and_the_preview_names_that_port():
     proxy = {**PROXY, "image": "traefik:3", "deploy": {"mode": "global"}}
-    ((heir, _),) = heirs_of_ports([stack("https", {"proxy": proxy})], [service("site_web", **published(80))])
+    ((heir, _),) = heirs_of_ports(stack("https", {"proxy": proxy}), [service("site_web", **published(80))])
     assert (heir.name, heir.image, heir.is_global) == ("https_proxy", "traefik:3", True)
     last = {"site": {"services": {"site_web": {"ports": ["80:80/tcp"]}}}}
     now = {"https": {"services": {"https_proxy": {"ports": ["80:80/tcp in host mode"]}}}}

@@ -177,7 +177,7 @@ def test_a_network_from_before_the_stacks_stays_and_is_used() -> None:
     assert found.networks == {}
     assert found.services == {"id-web": "web"}, "its successor has another name"
     assert found.stacks[0].document["networks"] == {"app": {"external": True, "name": "app"}}
-    assert find_leftovers([wanted], Contents(networks=[network("app", Labels={LABEL: OWNER})]), OWNER).networks == {}
+    assert find_leftovers([wanted], Contents(networks=[network("app", Labels={LABEL: OWNER})]), OWNER)["networks"] == {}
 
 
 def test_stacks_follow_those_whose_networks_they_use() -> None:
@@ -209,7 +209,7 @@ def test_an_old_secret_goes_when_no_service_uses_it() -> None:
     ours = [secret(name, **{LABEL: OWNER}) for name in ("key-0", "key-1", "key-2")]
     objects = [*ours, secret("from-before-the-take-over"), {"ID": "x", "Spec": {"Name": "foreign"}}]
     contents = Contents(services=[service("shop_web", TaskTemplate=template)], secrets=objects)
-    assert find_leftovers([wanted], contents, OWNER).secrets == {"id-key-0": "key-0"}
+    assert find_leftovers([wanted], contents, OWNER)["secrets"] == {"id-key-0": "key-0"}
 
 
 def test_the_manager_with_the_newest_engine_is_asked_first() -> None:

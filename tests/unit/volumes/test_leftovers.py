@@ -22,7 +22,7 @@ def host(tmp_path, monkeypatch):
     markers = [RELEASED]
     for module in (copies, leftovers):
         monkeypatch.setattr(module, "connect_quietly", lambda *_: Shell())
-    monkeypatch.setattr(copies, "_ask_engine", lambda *_: copies._Engine(str(tmp_path), running=False))
+    monkeypatch.setattr(copies, "_ask_engine", lambda *_: (str(tmp_path), copies.Stock(running=False)))
     monkeypatch.setattr(leftovers, "data_folder", lambda *_: SimpleNamespace(path=str(tmp_path)))
     monkeypatch.setattr(leftovers, "read_marker", lambda _: markers[-1])
     monkeypatch.setattr(leftovers, "write_marker", lambda _, marker: markers.append(marker))
@@ -131,7 +131,7 @@ def test_a_host_in_a_swarm_or_on_hold_keeps_its_volumes(host, tmp_path):
 
 
 def test_a_running_engine_decides_whether_a_volume_can_be_deleted(host, tmp_path, monkeypatch):
-    monkeypatch.setattr(copies, "_ask_engine", lambda *_: copies._Engine(str(tmp_path), running=True))
+    monkeypatch.setattr(copies, "_ask_engine", lambda *_: (str(tmp_path), copies.Stock(running=True)))
     leftovers.purge(host.ctx, host.left())
     assert not (tmp_path / "docker.arguments").exists()
     host.add("db/_data")

@@ -28,7 +28,7 @@ def host(tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
     monkeypatch.setenv("ROOT", str(tmp_path))
     monkeypatch.setattr(copies, "connect_quietly", lambda *_: Shell())
-    monkeypatch.setattr(copies, "_ask_engine", lambda *_: copies._Engine(str(tmp_path), running=True))
+    monkeypatch.setattr(copies, "_ask_engine", lambda *_: (str(tmp_path), copies.Stock(running=True)))
     monkeypatch.setattr(copies, "data_folder", lambda *_: SimpleNamespace(path=tmp_path))
     ctx = SimpleNamespace(fleet=small_fleet(tmp_path), access=lambda _: Shell.access)
     volume = copies.Volume(ctx, "n1", "db")
