@@ -14,14 +14,14 @@ from metalswarm.bmc.ipmi.channel import GET_AUTH_CAPABILITIES
 from metalswarm.bmc.redfish.connection import ROOT
 from metalswarm.bmc.redfish.http import Garbled, Hangup, Http, Silence, Wire
 from metalswarm.bmc.redfish.tls import AnyCertificate, CertificateRefused
-from metalswarm.bmc.rmcp.packets import encode_sessionless
+from metalswarm.bmc.rmcp.packets import encode_ping, encode_sessionless
 from metalswarm.bmc.rmcp.udp import Route, UdpWire, Unreachable, resolve
 from metalswarm.errors import BmcError, BmcFault, Cancelled
 from metalswarm.settings.access import BmcAddress, BmcProtocol
 from metalswarm.wait import Deadline
 
 # RMCP presence ping (ASF 2.0, section 3.2.4.2); needs no session.
-_PING = bytes.fromhex("0600ff06000011be80000000")
+_PING = encode_ping(0)
 # For BMCs that ignore the ping.
 CAPABILITIES_PROBE = encode_sessionless(GET_AUTH_CAPABILITIES, 0)
 _PONG_CLASS = b"\x06\x00"
@@ -53,27 +53,19 @@ def answers_ipmi(address: str, port: int, deadline: Deadline, host: str = "", ro
     return False
 
 
-def answers_redfish(address: str, port: int, deadline: Deadline, host: str = "", *, plain: bool = False) -> bool:
-    """Return True if the address has a Redfish service root. Sends no secret, so any certificate is accepted.
-
-    :raises Cancelled: the run was cancelled.
-    """
-    return _read_root(address, port, deadline, deadline, host, plain=plain) is True
-
-
-def _read_root(
-    address: str, port: int, connect: Deadline, answer: Deadline, host: str, *, plain: bool, route: Route | None = None
-) -> bool | None:
+def answers_redfish(bmc: BmcAddress, connect: Deadline, answer: Deadline, route: Route | None = None) -> bool | None:
     """Return True for a Redfish service root, False if there is none. None if the BMC may only be slow or busy.
+
+    Sends no secret, so any certificate is accepted.
 
     :param connect: deadline for the TCP connection, which a slow web server accepts at once.
     :param answer: deadline for TLS and the answer.
     """
     http: Http | None = None
     try:
-        endpoint = resolve(address, port, route)
-        Wire(endpoint, host, connect, None).connect_tcp(address, port).close()
-        http = Http(endpoint, address, host, None if plain else AnyCertificate(), answer)
+        endpoint = resolve(bmc.address, bmc.redfish_port, route)
+        Wire(endpoint, bmc.host, connect, None).connect_tcp(bmc.address, bmc.redfish_port).close()
+        http = Http(endpoint, bmc.address, bmc.host, None if bmc.plain_http else AnyCertificate(), answer)
         root = http.exchange("GET", ROOT, headers={}, body=None, limit=answer)
     except Unreachable, CertificateRefused, Garbled:
         return False
@@ -83,15 +75,6 @@ def _read_root(
         if http is not None:
             http.close()
     return None if root.status in _BUSY else root.ok and "RedfishVersion" in root.json()
-
-
-def find_protocols(address: BmcAddress, deadline: Deadline, *, enough: BmcProtocol) -> set[BmcProtocol]:
-    """Probe Redfish and IPMI in parallel and return the protocols that answer.
-
-    :param enough: stop as soon as this protocol answers.
-    :raises Cancelled: the run was cancelled.
-    """
-    return {protocol for protocol, found in _probe(address, deadline, deadline, enough=enough).items() if found}
 
 
 def _probe(
@@ -105,15 +88,7 @@ def _probe(
     failures: list[BmcError] = []
     answers: queue.Queue[tuple[BmcProtocol, bool | None]] = queue.Queue()
     probes: dict[BmcProtocol, Callable[[], bool | None]] = {
-        BmcProtocol.REDFISH: lambda: _read_root(
-            address.address,
-            address.redfish_port,
-            deadline,
-            redfish,
-            address.host,
-            plain=address.plain_http,
-            route=route,
-        ),
+        BmcProtocol.REDFISH: lambda: answers_redfish(address, deadline, redfish, route),
         BmcProtocol.IPMI: lambda: answers_ipmi(address.address, address.port, deadline, address.host, route),
     }
 

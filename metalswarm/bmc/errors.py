@@ -4,7 +4,7 @@ import math
 import re
 from collections.abc import Sequence
 
-from metalswarm.errors import BUSY_CODES, BmcError, BmcFault
+from metalswarm.errors import BUSY_CODES, BmcError, BmcFault, Cancelled
 from metalswarm.settings.access import BmcAddress, BmcProtocol, IpmiDriver, bracketed
 from metalswarm.settings.spec import PowerRestore
 from metalswarm.wait import Deadline
@@ -173,6 +173,10 @@ def more_time(limit: Deadline, visit: Deadline, answer: float) -> str | None:
     now = max(each.seconds for each in (limit, visit) if setting[0] in each.setting)
     seconds = math.ceil(max(2 * now, _ANSWERS * answer) / 10) * 10
     return f"set `{setting[0]}: {seconds}` in the stack file, because the BMC needs {answer:.0f} s for an answer"
+
+
+def cancelled(host: str, awaited: str = "its BMC") -> Cancelled:
+    return Cancelled(f"cancelled while waiting for {awaited}", host=host, next_step=f"{AGAIN}; it resumes")
 
 
 def failure(

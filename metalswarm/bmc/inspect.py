@@ -3,11 +3,9 @@
 import os
 import struct
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
-from types import TracebackType
 
-from metalswarm.bmc.errors import failure
 from metalswarm.bmc.ipmi.channel import (
     GET_AUTH_CAPABILITIES,
     PIECE_BYTES,
@@ -18,7 +16,7 @@ from metalswarm.bmc.ipmi.channel import (
 )
 from metalswarm.bmc.ipmi.client import IpmiBmc
 from metalswarm.bmc.ipmi.connection import IpmiConnection
-from metalswarm.bmc.jump import SshSource, route_to
+from metalswarm.bmc.jump import SshSource, endpoint_of
 from metalswarm.bmc.limits import RateLimit, SessionLimits
 from metalswarm.bmc.pool import BmcCredentials
 from metalswarm.bmc.rmcp import login as rakp
@@ -38,8 +36,7 @@ from metalswarm.bmc.rmcp.packets import (
     encode_sessionless,
 )
 from metalswarm.bmc.rmcp.session import Session
-from metalswarm.bmc.rmcp.udp import Endpoint, UdpWire, Unreachable, resolve
-from metalswarm.errors import BmcFault
+from metalswarm.bmc.rmcp.udp import Endpoint, UdpWire
 from metalswarm.settings.access import BmcAddress
 from metalswarm.wait import Deadline
 
@@ -129,12 +126,7 @@ class PreLoginProbe:
                     continue
         return None
 
-    def __enter__(self) -> PreLoginProbe:
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    def close(self) -> None:
         self._wire.close()
 
 
@@ -164,12 +156,12 @@ class BmcInspection:
         self._credentials = credentials
         self._pace = RateLimit(interval)
 
-    def probe_before_login(self, deadline: Deadline) -> PreLoginProbe:
+    def probe_before_login(self, deadline: Deadline) -> closing[PreLoginProbe]:
         """Open a probe for requests before a login; use it as a context manager.
 
         :raises Unreachable: no route to the BMC.
         """
-        return PreLoginProbe(self._endpoint, deadline, self.address.host)
+        return closing(PreLoginProbe(self._endpoint, deadline, self.address.host))
 
     @contextmanager
     def login(
@@ -218,9 +210,6 @@ def inspect_bmc(
     :param ssh: returns the SSH connections, for a BMC behind a jump host.
     :raises BmcError: UNREACHABLE: the name cannot be resolved. TIMEOUT: no free session.
     """
-    try:
-        endpoint = resolve(address.address, address.port, route_to(address, ssh))
-    except Unreachable as error:
-        raise failure(address, BmcFault.UNREACHABLE, "its name cannot be resolved", seen=str(error)) from None
+    endpoint = endpoint_of(address, ssh)
     with budget.hold(endpoint, address, lock_deadline):
         yield BmcInspection(address, endpoint, credentials, interval)

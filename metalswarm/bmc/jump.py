@@ -5,11 +5,12 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING
 
-from metalswarm.bmc.errors import usual
-from metalswarm.bmc.rmcp.udp import Endpoint, Relayed
+from metalswarm.bmc.errors import failure, usual
+from metalswarm.bmc.rmcp.udp import Endpoint, Relayed, Unreachable, resolve
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress, BmcProtocol, Jump
 from metalswarm.wait import LOOK_SECONDS, Deadline, Run
+lazy from metalswarm.ssh.gateway import GatewayFailed
 
 if TYPE_CHECKING:
     from metalswarm.ssh.pool import SshPool
@@ -62,8 +63,6 @@ class JumpRoute:
 
     @contextmanager
     def _own_failures(self) -> Iterator[None]:
-        from metalswarm.ssh.gateway import GatewayFailed
-
         try:
             yield
         except GatewayFailed as failed:
@@ -80,6 +79,14 @@ class JumpRoute:
 def route_to(address: BmcAddress, ssh: SshSource | None) -> JumpRoute | None:
     """Return the way to a BMC; None without a jump host. Nothing is sent."""
     return JumpRoute(address.jump, ssh, address) if address.jump else None
+
+
+def endpoint_of(address: BmcAddress, ssh: SshSource | None) -> Endpoint:
+    """Resolve the address of a BMC, or leave that to its jump host."""
+    try:
+        return resolve(address.address, address.port, route_to(address, ssh))
+    except Unreachable as error:
+        raise failure(address, BmcFault.UNREACHABLE, "its name cannot be resolved", seen=str(error)) from None
 
 
 @contextmanager

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
-from metalswarm.bmc.errors import AGAIN, failure
+from metalswarm.bmc.errors import AGAIN, cancelled, failure
 from metalswarm.bmc.rmcp.udp import Endpoint
-from metalswarm.errors import BmcError, BmcFault, Cancelled
+from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Deadline, Run
@@ -93,11 +93,7 @@ class SessionLimits:
         reported = False
         while not waiter.admitted.wait(max(0.0, min(_SLICE, deadline.remaining))):
             if run.cancel.is_set():
-                raise Cancelled(
-                    "cancelled while waiting for a BMC session",
-                    host=address.host,
-                    next_step=f"{AGAIN}; it resumes",
-                )
+                raise cancelled(address.host, "a BMC session")
             if deadline.passed:
                 raise failure(
                     address,

@@ -2,7 +2,7 @@
 
 import fcntl
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, replace
 
 from metalswarm.bmc.errors import AGAIN, failure
@@ -20,23 +20,19 @@ _POLL_SECONDS = 0.2
 class Records(PasswordRecords):
     """Password changes with a lock for each BMC: shared by all processes that use it, exclusive for a change."""
 
-    @contextmanager
-    def use(self, address: BmcAddress, deadline: Deadline) -> Iterator[None]:
+    def use(self, address: BmcAddress, deadline: Deadline) -> AbstractContextManager[None]:
         """Use the BMC together with other processes.
 
         :raises BmcError: TIMEOUT: another process is changing its password.
         """
-        with self._locked(address, deadline, fcntl.LOCK_SH, "its password is being changed by another run"):
-            yield
+        return self._locked(address, deadline, fcntl.LOCK_SH, "its password is being changed by another run")
 
-    @contextmanager
-    def alone(self, address: BmcAddress, deadline: Deadline) -> Iterator[None]:
+    def alone(self, address: BmcAddress, deadline: Deadline) -> AbstractContextManager[None]:
         """Lock the BMC against all other processes of this checkout.
 
         :raises BmcError: TIMEOUT: another process uses it.
         """
-        with self._locked(address, deadline, fcntl.LOCK_EX, "it is in use by another run"):
-            yield
+        return self._locked(address, deadline, fcntl.LOCK_EX, "it is in use by another run")
 
     @contextmanager
     def _locked(self, address: BmcAddress, deadline: Deadline, kind: int, reason: str) -> Iterator[None]:

@@ -17,7 +17,7 @@ from metalswarm.bmc.ipmi.connection import IpmiConnection, IpmiSession
 from metalswarm.bmc.ipmi.console import SerialConsole, open_console
 from metalswarm.bmc.ipmi.pyghmi_session import PyghmiSession
 from metalswarm.bmc.ipmi.users import IpmiPasswordLogin
-from metalswarm.bmc.jump import SshSource, route_to, through_jump
+from metalswarm.bmc.jump import SshSource, endpoint_of, route_to, through_jump
 from metalswarm.bmc.limits import FailedLogins, RateLimit, SessionLimits
 from metalswarm.bmc.password_journal import NotedProfile, Records, finish, is_exhausted, profile_now, tried_so_far
 from metalswarm.bmc.redfish.client import RedfishBmc, Service
@@ -27,7 +27,7 @@ from metalswarm.bmc.redfish.tls import Trust
 from metalswarm.bmc.redfish.users import RedfishPasswordLogin
 from metalswarm.bmc.rmcp.packets import SUITES, CipherSuite
 from metalswarm.bmc.rmcp.session import Session
-from metalswarm.bmc.rmcp.udp import Endpoint, Unreachable, resolve
+from metalswarm.bmc.rmcp.udp import Endpoint
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress, BmcProtocol, IpmiDriver
 from metalswarm.settings.secrets.credentials import BmcLogin
@@ -183,7 +183,7 @@ class BmcPool:
         address = replace(address, protocol=BmcProtocol.IPMI, port=port)
         with through_jump(address, self.ssh, deadline), ExitStack() as stack:
             with self._with_working_profile(address, deadline) as used:
-                login, endpoint = self._credentials.bmc(used.credentials), self._endpoint(used)
+                login, endpoint = self._credentials.bmc(used.credentials), endpoint_of(used, self.ssh)
                 # A refusal of pyghmi is not recorded, because it must not stop the logins of an update.
                 self._failed_logins.check(endpoint, used, login)
                 console = stack.enter_context(open_console(used, login, endpoint, deadline, force=force))
@@ -191,7 +191,7 @@ class BmcPool:
 
     def spare_session(self, address: BmcAddress, run: Run) -> AbstractContextManager[None]:
         """Wait until the limits leave room for a console. See :meth:`SessionLimits.spare`."""
-        return self._session_limits.spare(self._endpoint(address), run)
+        return self._session_limits.spare(endpoint_of(address, self.ssh), run)
 
     @contextmanager
     def redfish_connection(self, address: BmcAddress, *, deadline: Deadline) -> Iterator[RedfishConnection]:
@@ -218,7 +218,7 @@ class BmcPool:
         :param spoken: the address with that protocol.
         """
         login = self._credentials.bmc(spoken.credentials)
-        endpoint = self._endpoint(spoken)
+        endpoint = endpoint_of(spoken, self.ssh)
         with self._failed_logins.guard(endpoint, spoken, login):
             bmc: IpmiBmc | RedfishBmc | None = None
             try:
@@ -240,22 +240,17 @@ class BmcPool:
 
     def _connect(self, address: BmcAddress, login: BmcLogin, deadline: Deadline) -> IpmiBmc | RedfishBmc:
         """Make a connection without sending anything."""
-        endpoint = self._endpoint(address)
-        pace = self._rate_limit(endpoint)
+        endpoint = endpoint_of(address, self.ssh)
         if address.protocol is BmcProtocol.IPMI:
-            return IpmiBmc(
-                IpmiConnection(
-                    address,
-                    lambda: self._session(address, login, endpoint, deadline),
-                    deadline,
-                    timeout=self._timeout,
-                    pace=pace,
-                )
-            )
-        return RedfishBmc(self._redfish(address, login, deadline), self._service(endpoint))
+            session = partial(self._session, address, login, endpoint, deadline)
+            pace = self._rate_limit(endpoint)
+            return IpmiBmc(IpmiConnection(address, session, deadline, timeout=self._timeout, pace=pace))
+        with self._lock:
+            service = self._services.setdefault(endpoint, Service())
+        return RedfishBmc(self._redfish(address, login, deadline), service)
 
     def _redfish(self, address: BmcAddress, login: BmcLogin, deadline: Deadline) -> RedfishConnection:
-        endpoint = self._endpoint(address)
+        endpoint = endpoint_of(address, self.ssh)
         http, pace = self._http(address, endpoint, deadline), self._rate_limit(endpoint)
         return RedfishConnection(address, login, http, deadline, timeout=self._timeout, pace=pace)
 
@@ -273,16 +268,6 @@ class BmcPool:
         trust = Trust(address.fingerprint, self._root / address.ca if address.ca else None)
         return Http(endpoint, address.address, address.host, None if address.plain_http else trust, deadline)
 
-    def _endpoint(self, address: BmcAddress) -> Endpoint:
-        try:
-            return resolve(address.address, address.port, route_to(address, self.ssh))
-        except Unreachable as error:
-            raise failure(address, BmcFault.UNREACHABLE, "its name cannot be resolved", seen=str(error)) from None
-
-    def _service(self, endpoint: Endpoint) -> Service:
-        with self._lock:
-            return self._services.setdefault(endpoint, Service())
-
     @contextmanager
     def alone(self, address: BmcAddress, *, deadline: Deadline) -> Iterator[tuple[PasswordLogin, Records]]:
         """Lock the BMC against all other runs of this checkout, to change its password.
@@ -297,26 +282,20 @@ class BmcPool:
             self._exclusive(address, deadline),
         ):
             spoken = self._protocols.settle(address, deadline, route)
-            yield self._password_login(spoken, self._endpoint(spoken), deadline), self._records
+            yield self._password_login(spoken, deadline), self._records
 
     def password_over_ipmi(self, address: BmcAddress, refusal: Unlicensed, *, deadline: Deadline) -> PasswordLogin:
         """Replace the login of :meth:`alone`, within its block. Raise the refusal if IPMI cannot be used."""
-        ipmi = self._ipmi_instead(address, refusal, deadline)
-        return self._password_login(ipmi, self._endpoint(ipmi), deadline)
+        return self._password_login(self._ipmi_instead(address, refusal, deadline), deadline)
 
-    def _password_login(self, address: BmcAddress, endpoint: Endpoint, deadline: Deadline) -> PasswordLogin:
+    def _password_login(self, address: BmcAddress, deadline: Deadline) -> PasswordLogin:
+        endpoint = endpoint_of(address, self.ssh)
         pace = self._rate_limit(endpoint)
         if address.protocol is BmcProtocol.IPMI:
-            return IpmiPasswordLogin(
-                address,
-                lambda named, login: self._own_session(named, login, endpoint, deadline),
-                deadline,
-                timeout=self._timeout,
-                pace=pace,
-            )
-        return RedfishPasswordLogin(
-            address, lambda: self._http(address, endpoint, deadline), deadline, timeout=self._timeout, pace=pace
-        )
+            session = partial(self._own_session, endpoint=endpoint, deadline=deadline)
+            return IpmiPasswordLogin(address, session, deadline, timeout=self._timeout, pace=pace)
+        http = partial(self._http, address, endpoint, deadline)
+        return RedfishPasswordLogin(address, http, deadline, timeout=self._timeout, pace=pace)
 
     @contextmanager
     def _with_working_profile(self, address: BmcAddress, deadline: Deadline) -> Iterator[BmcAddress]:
@@ -341,10 +320,8 @@ class BmcPool:
             noted = NotedProfile(profile, address.credentials) if profile else ""
             yield replace(address, credentials=noted) if noted and noted != address.credentials else address
 
-    @contextmanager
-    def _exclusive(self, address: BmcAddress, deadline: Deadline) -> Iterator[None]:
-        with self._session_limits.hold(self._endpoint(address), address, deadline):
-            yield
+    def _exclusive(self, address: BmcAddress, deadline: Deadline) -> AbstractContextManager[None]:
+        return self._session_limits.hold(endpoint_of(address, self.ssh), address, deadline)
 
     def _rate_limit(self, endpoint: Endpoint) -> RateLimit:
         with self._lock:

@@ -87,10 +87,8 @@ def switch_on(switch: PowerSwitch, deadline: Deadline) -> None:
 
     :raises BmcError: COMMAND: refused each time. NOT_APPLIED: still not on.
     """
-    now = _settle(switch, deadline)
-    if isinstance(now, Between):
-        # Firmware ignores "on" in this state, and a restart could destroy a paused system. A person must decide.
-        raise _undecided(switch, now)
+    # Firmware ignores "on" between the two states, and a restart could destroy a paused system. A person must decide.
+    now = settled_power(switch, deadline)
     _reach(switch, Power.ON, ChassisControl.ON, deadline, [], now=now)
 
 
@@ -100,9 +98,17 @@ def settled_power(switch: PowerSwitch, deadline: Deadline) -> Power:
     :raises BmcError: NOT_APPLIED: the state stays neither on nor off.
     """
     now = _settle(switch, deadline)
-    if isinstance(now, Between):
-        raise _undecided(switch, now)
-    return now
+    if not isinstance(now, Between):
+        return now
+    raise failure(
+        switch.address,
+        BmcFault.NOT_APPLIED,
+        f"power state is {now.seen}, neither on nor off",
+        seen=f"power {now.seen}",
+        next_step="look at the machine's console: firmware that waits there (a UEFI shell, a paused boot) ignores "
+        f"`on`. If it can be stopped safely, switch the machine off by its power button, then {AGAIN}. "
+        f"`metalswarm console {switch.address.host}` opens its console",
+    )
 
 
 def switch_off(switch: PowerSwitch, deadline: Deadline, *, soft: float) -> None:
@@ -276,18 +282,6 @@ def _settle(switch: PowerSwitch, deadline: Deadline) -> Power | Between:
 
     limit = deadline.within(_SETTLE)
     return wait_until("power has settled", probe, deadline=limit, interval=_POLL, host=switch.address.host)
-
-
-def _undecided(switch: PowerSwitch, state: Between) -> BmcError:
-    return failure(
-        switch.address,
-        BmcFault.NOT_APPLIED,
-        f"power state is {state.seen}, neither on nor off",
-        seen=f"power {state.seen}",
-        next_step="look at the machine's console: firmware that waits there (a UEFI shell, a paused boot) ignores "
-        f"`on`. If it can be stopped safely, switch the machine off by its power button, then {AGAIN}. "
-        f"`metalswarm console {switch.address.host}` opens its console",
-    )
 
 
 def _settled(switch: PowerSwitch, wanted: Power, deadline: Deadline, seconds: float) -> bool:

@@ -3,7 +3,6 @@
 from collections.abc import Iterator
 from dataclasses import replace
 from functools import cached_property
-from typing import TYPE_CHECKING
 
 from metalswarm.bmc.errors import AGAIN, MAY_INSTALL, RESTART, advice, failure, other_policy
 from metalswarm.bmc.interface import BmcIdentity, BootDevice, BootTarget, Event, Health, Part, Power, Versions, worst
@@ -30,9 +29,9 @@ from metalswarm.bmc.rmcp.packets import Request
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.spec import PowerRestore
 
-if TYPE_CHECKING:
-    from metalswarm.bmc.ipmi.health import Sensors
-
+# pyghmi loads slowly, and updates do not need it.
+lazy from metalswarm.bmc.ipmi.fru import read_fru
+lazy from metalswarm.bmc.ipmi.health import Sensors
 
 _SET_POLICY = 0x06
 # Values of Set Power Restore Policy, and of bits 6:5 of the chassis status.
@@ -40,6 +39,9 @@ _NUMBERS = {PowerRestore.OFF: 0, PowerRestore.PREVIOUS: 1, PowerRestore.ON: 2}
 _POLICIES = {number: policy for policy, number in _NUMBERS.items()}
 _ATTEMPTS = 3
 _SETTLE = 1.0
+_CHASSIS, _IDENTIFY = 0x00, 0x04
+# The longest time that every BMC takes. Lighting the LED without an end is optional.
+_IDENTIFY_SECONDS = 255
 
 
 def decode_restore(data: bytes) -> PowerRestore | None:
@@ -54,64 +56,6 @@ def set_restore_request(policy: PowerRestore) -> Request:
 def decode_supported(data: bytes) -> tuple[PowerRestore, ...]:
     """List the policies that a BMC supports, from its answer to a set."""
     return tuple(policy for policy, number in _NUMBERS.items() if data[0] >> number & 1)
-
-
-def read_restore(connection: IpmiConnection) -> PowerRestore | None:
-    """Read the power restore policy.
-
-    :raises BmcError: see :meth:`IpmiConnection.request`.
-    """
-    what = "Get Chassis Status"
-    return decode_restore(connection.obtain(GET_CHASSIS_STATUS, what, 1))
-
-
-def set_restore(connection: IpmiConnection, policy: PowerRestore) -> None:
-    """Set the power restore policy and read it back. Some BMCs need a second attempt.
-
-    :raises BmcError: COMMAND: refused or not supported. NOT_APPLIED: the BMC reports another policy.
-    """
-    what = "Set Power Restore Policy"
-    tried: list[str] = []
-    seen = None
-    for _ in range(_ATTEMPTS):
-        reply = connection.request(set_restore_request(policy), what)
-        supported = decode_supported(reply.data) if reply.data and not reply.code else ()
-        if reply.code in NO_COMMAND:
-            raise failure(
-                connection.address,
-                BmcFault.COMMAND,
-                "does not support setting the power restore policy over IPMI",
-                tried=[*tried, what],
-                seen=describe(reply.code),
-                code=reply.code,
-                next_step=f"{other_policy(connection.address)}. {advice(_OVER_REDFISH, connection.address)}",
-            )
-        if reply.code or (supported and policy not in supported):
-            known = f"; supported: {', '.join(supported)}" if supported else ""
-            raise failure(
-                connection.address,
-                BmcFault.COMMAND,
-                f"refuses the power restore policy {policy}",
-                tried=[*tried, what],
-                seen=f"{describe(reply.code)}{known}",
-                code=reply.code or None,
-                next_step=other_policy(connection.address, supported),
-            )
-        seen = read_restore(connection)
-        if seen is policy:
-            return
-        tried.append(f"{what} {policy}: accepted, read back {seen or 'unknown'}")
-        connection.deadline.run.pause(
-            min(_SETTLE, max(0.0, connection.deadline.remaining)), host=connection.address.host
-        )
-    raise failure(
-        connection.address,
-        BmcFault.NOT_APPLIED,
-        f"power restore policy is not {policy}",
-        tried=tried,
-        seen=f"power restore policy {seen or 'unknown'}",
-        next_step=other_policy(connection.address),
-    )
 
 
 _BOOT_ATTEMPTS = 3
@@ -130,7 +74,6 @@ class IpmiBmc:
     def __init__(self, connection: IpmiConnection) -> None:
         self._connection = connection
         self.address = connection.address
-        self._device: DeviceId | None = None
 
     def open(self) -> None:
         """Log in.
@@ -152,7 +95,22 @@ class IpmiBmc:
         switch_cycle(self, self._connection.deadline)
 
     def identify(self, *, on: bool) -> None:
-        set_identify(self._connection, on=on)
+        """Light the identify LED for four minutes, or turn it off (IPMI 2.0, section 28.5).
+
+        :raises BmcError: COMMAND: the BMC refuses it.
+        """
+        what = "Chassis Identify"
+        reply = self._connection.request(Request(_CHASSIS, _IDENTIFY, bytes((_IDENTIFY_SECONDS if on else 0,))), what)
+        if reply.code:
+            raise failure(
+                self.address,
+                BmcFault.COMMAND,
+                "refuses to switch the identify LED",
+                tried=[what],
+                seen=describe(reply.code),
+                code=reply.code,
+                next_step=advice("switch the LED on the BMC's web page {page}", self.address),
+            )
 
     def read(self) -> Power:
         """Read the power state."""
@@ -239,10 +197,55 @@ class IpmiBmc:
         )
 
     def power_restore(self) -> PowerRestore | None:
-        return read_restore(self._connection)
+        return decode_restore(self._connection.obtain(GET_CHASSIS_STATUS, "Get Chassis Status", 1))
 
     def set_power_restore(self, policy: PowerRestore) -> None:
-        set_restore(self._connection, policy)
+        """Set the power restore policy and read it back. Some BMCs need a second attempt.
+
+        :raises BmcError: COMMAND: refused or not supported. NOT_APPLIED: the BMC reports another policy.
+        """
+        what = "Set Power Restore Policy"
+        tried: list[str] = []
+        seen = None
+        for _ in range(_ATTEMPTS):
+            reply = self._connection.request(set_restore_request(policy), what)
+            supported = decode_supported(reply.data) if reply.data and not reply.code else ()
+            if reply.code in NO_COMMAND:
+                raise failure(
+                    self.address,
+                    BmcFault.COMMAND,
+                    "does not support setting the power restore policy over IPMI",
+                    tried=[*tried, what],
+                    seen=describe(reply.code),
+                    code=reply.code,
+                    next_step=f"{other_policy(self.address)}. {advice(_OVER_REDFISH, self.address)}",
+                )
+            if reply.code or (supported and policy not in supported):
+                known = f"; supported: {', '.join(supported)}" if supported else ""
+                raise failure(
+                    self.address,
+                    BmcFault.COMMAND,
+                    f"refuses the power restore policy {policy}",
+                    tried=[*tried, what],
+                    seen=f"{describe(reply.code)}{known}",
+                    code=reply.code or None,
+                    next_step=other_policy(self.address, supported),
+                )
+            seen = self.power_restore()
+            if seen is policy:
+                return
+            tried.append(f"{what} {policy}: accepted, read back {seen or 'unknown'}")
+            self._connection.deadline.run.pause(
+                min(_SETTLE, self._connection.deadline.remaining), host=self.address.host
+            )
+        raise failure(
+            self.address,
+            BmcFault.NOT_APPLIED,
+            f"power restore policy is not {policy}",
+            tried=tried,
+            seen=f"power restore policy {seen or 'unknown'}",
+            next_step=other_policy(self.address),
+        )
 
     def mailbox(self) -> bytes | None:
         return read_mailbox(self._connection)
@@ -251,7 +254,7 @@ class IpmiBmc:
         return write_mailbox(self._connection, content)
 
     def identity(self) -> BmcIdentity:
-        device = self._device_id()
+        device = self._device
         return BmcIdentity(manufacturer_name(device.manufacturer), f"{device.product:#06x}", device.firmware)
 
     def raw_answers(self) -> dict[str, object]:
@@ -278,28 +281,20 @@ class IpmiBmc:
         return self._sensors.events(most)
 
     def versions(self) -> Versions:
-        from metalswarm.bmc.ipmi.fru import read_fru
-
         # Some vendors use one product id for all models.
         identity, fru = self.identity(), read_fru(self._connection)
         return Versions(f"{identity.manufacturer} {fru.product or identity.product}", "", identity.firmware)
 
     @cached_property
     def _sensors(self) -> Sensors:
-        # pyghmi loads slowly, and updates do not need it.
-        from metalswarm.bmc.ipmi.health import Sensors
-
         return Sensors(self._connection)
 
-    def _device_id(self) -> DeviceId:
-        if self._device is None:
-            self._device = decode_device_id(
-                self._connection.obtain(GET_DEVICE_ID, "Get Device ID", GET_DEVICE_ID_BYTES)
-            )
-        return self._device
+    @cached_property
+    def _device(self) -> DeviceId:
+        return decode_device_id(self._connection.obtain(GET_DEVICE_ID, "Get Device ID", GET_DEVICE_ID_BYTES))
 
     def _treatment(self) -> Treatment:
-        device = self._device_id()
+        device = self._device
         return treatment_of(
             Device(enterprise=device.manufacturer, product=f"{device.product:#06x}", firmware=device.firmware)
         )
@@ -321,27 +316,3 @@ def _next_step(seen: BootDevice, wanted: BootDevice) -> str:
         "set `hosts.{host}.boot_mode: uefi` in the stack file, because this BMC keeps the UEFI flag. The machine's "
         f"power was not changed. For a legacy boot, set it in the machine's firmware, then {AGAIN}"
     )
-
-
-_CHASSIS, _IDENTIFY = 0x00, 0x04
-# The longest time that every BMC takes. Lighting the LED without an end is optional.
-_IDENTIFY_SECONDS = 255
-
-
-def set_identify(connection: IpmiConnection, *, on: bool) -> None:
-    """Light the identify LED for four minutes, or turn it off (IPMI 2.0, section 28.5).
-
-    :raises BmcError: COMMAND: the BMC refuses it.
-    """
-    what = "Chassis Identify"
-    reply = connection.request(Request(_CHASSIS, _IDENTIFY, bytes((_IDENTIFY_SECONDS if on else 0,))), what)
-    if reply.code:
-        raise failure(
-            connection.address,
-            BmcFault.COMMAND,
-            "refuses to switch the identify LED",
-            tried=[what],
-            seen=describe(reply.code),
-            code=reply.code,
-            next_step=advice("switch the LED on the BMC's web page {page}", connection.address),
-        )

@@ -27,10 +27,8 @@ _LOST = f"{AGAIN}, because the BMC has stopped answering for a moment. If it doe
 class IpmiSession(Protocol):
     """Session of an IPMI driver. :class:`metalswarm.bmc.rmcp.session.Session` describes the members."""
 
+    guid: bytes
     former: list[FormerSession]
-
-    @property
-    def guid(self) -> bytes: ...
 
     def login(self, *, timeout: float) -> None: ...
 

@@ -4,13 +4,12 @@ import json
 import os
 import select
 import subprocess
-import sys
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
-from pathlib import Path
+from contextlib import ExitStack, contextmanager
 from typing import Any
 
 from metalswarm.bmc.errors import AGAIN, advice, failure
+from metalswarm.bmc.ipmi.pyghmi_session import end_worker, start_worker
 from metalswarm.bmc.rmcp.session import check_lengths
 from metalswarm.bmc.rmcp.udp import Endpoint
 from metalswarm.errors import BmcError, BmcFault
@@ -18,8 +17,6 @@ from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Deadline
 
-# With -P, the worker's directory is not searched for modules: it has a pyghmi.py.
-_COMMAND = (sys.executable, "-P", str(Path(__file__).with_name("console_worker.py")))
 _SLICE = 0.2  # seconds between two checks for a cancelled run
 _LOGOUT_SECONDS = 5.0
 
@@ -131,19 +128,8 @@ def open_console(
         if endpoint.route:
             relayed = stack.enter_context(endpoint.route.datagrams(endpoint, deadline.run))
             where |= {"address": "127.0.0.1", "port": relayed.port}
-        # In its own session, a signal for the terminal does not end it before the logout.
-        worker = subprocess.Popen(
-            _COMMAND, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, start_new_session=True
-        )
-        stack.callback(_end, worker)
+        worker = start_worker("console_worker.py")
+        stack.callback(end_worker, worker, _LOGOUT_SECONDS)
         console = SerialConsole(address, worker)
         console._start({**where, "user": login.user, "password": login.password, "force": force}, deadline)
         yield console
-
-
-def _end(worker: subprocess.Popen[bytes]) -> None:
-    with suppress(subprocess.TimeoutExpired):
-        worker.communicate(timeout=_LOGOUT_SECONDS)
-        return
-    worker.kill()
-    worker.communicate()

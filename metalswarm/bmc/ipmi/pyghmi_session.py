@@ -23,12 +23,28 @@ from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.secrets.credentials import BmcLogin
 from metalswarm.wait import Deadline
 
-# With -P, the worker's directory is not searched for modules: it has a pyghmi.py.
-_COMMAND = (sys.executable, "-P", str(Path(__file__).with_name("pyghmi_worker.py")))
 _SLICE = 0.2  # seconds between two checks for a cancelled run
 _NO_SLOT_PAUSE = 2.0
 _LOGOUT_SECONDS = 2.0
 _BUILTIN = "set `hosts.{host}.bmc.driver: builtin` in the inventory, because pyghmi does not work with this BMC"
+
+
+def start_worker(file: str) -> subprocess.Popen[bytes]:
+    """Start a program of this package that talks through its standard streams."""
+    # With -P, the worker's directory is not searched for modules: it has a pyghmi.py.
+    command = (sys.executable, "-P", str(Path(__file__).with_name(file)))
+    # In its own session, a signal for the terminal does not end it before the logout.
+    return subprocess.Popen(
+        command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, start_new_session=True
+    )
+
+
+def end_worker(worker: subprocess.Popen[bytes], logout_seconds: float) -> None:
+    try:
+        worker.communicate(timeout=logout_seconds)
+    except subprocess.TimeoutExpired:
+        worker.kill()
+        worker.communicate()
 
 
 class PyghmiSession:
@@ -88,14 +104,7 @@ class PyghmiSession:
         if route := self._endpoint.route:
             relayed = self._relay.enter_context(route.datagrams(self._endpoint, limit.run))
             where = {"address": "127.0.0.1", "port": relayed.port}
-        # In its own session, Ctrl-C does not end it before the logout.
-        self._worker = subprocess.Popen(
-            _COMMAND,
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.DEVNULL,
-            start_new_session=True,
-        )
+        self._worker = start_worker("pyghmi_worker.py")
         with logged("ipmi", self._address.host, "login") as call:
             answer = self._exchange({**where, "user": self._login.user, "password": self._login.password}, limit)
             call.result = "failed" if "error" in answer else "done"
@@ -155,9 +164,5 @@ class PyghmiSession:
         worker, self._worker = self._worker, None
         if worker is None:
             return
-        try:
-            worker.communicate(timeout=_LOGOUT_SECONDS)
-        except subprocess.TimeoutExpired:
-            worker.kill()
-            worker.communicate()
+        end_worker(worker, _LOGOUT_SECONDS)
         self._relay.close()

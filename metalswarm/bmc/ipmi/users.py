@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from metalswarm.bmc.errors import SET_BY_HAND, advice, failure
 from metalswarm.bmc.interface import PasswordResult
@@ -62,36 +62,28 @@ _ANSWER = 5.0
 _BUSY_PAUSE = 0.5
 
 
+@dataclass
 class IpmiPasswordLogin:
     """Implementation of :class:`metalswarm.bmc.interface.PasswordLogin`.
 
-    :param session: makes a session that is not logged in yet.
-    :param timeout: seconds without an answer until a login fails.
+    :ivar new_session: makes a session that is not logged in yet.
+    :ivar timeout: seconds without an answer until a login fails.
     """
 
-    def __init__(
-        self,
-        address: BmcAddress,
-        session: Callable[[BmcAddress, BmcLogin], Session],
-        deadline: Deadline,
-        *,
-        timeout: float,
-        pace: RateLimit,
-    ) -> None:
-        self.address = address
-        self.deadline = deadline
-        self._new_session = session
-        self._timeout = timeout
-        self._pace = pace
+    address: BmcAddress
+    new_session: Callable[[BmcAddress, BmcLogin], Session]
+    deadline: Deadline
+    timeout: float
+    pace: RateLimit
 
     def login(self, profile: str, login: BmcLogin, *, timeout: float | None = None) -> IpmiAccount:
         """Log in once.
 
         :raises BmcError: see :meth:`Session.login`.
         """
-        session = self._new_session(replace(self.address, credentials=profile), login)
-        session.login(timeout=self._timeout if timeout is None else timeout)
-        return IpmiAccount(self.address, login, session, self.deadline, self._pace)
+        session = self.new_session(replace(self.address, credentials=profile), login)
+        session.login(timeout=self.timeout if timeout is None else timeout)
+        return IpmiAccount(self.address, login, session, self.deadline, self.pace)
 
 
 class IpmiAccount:

@@ -6,7 +6,7 @@ from typing import Any
 from urllib.parse import urljoin, urlsplit
 
 from metalswarm.bmc.errors import Unlicensed, advice, failure
-from metalswarm.bmc.redfish.http import Answer, Garbled, Hangup, Http, Silence, is_path, is_sendable
+from metalswarm.bmc.redfish.http import Answer, Garbled, Hangup, Http, Silence, is_path, is_sendable, object_at
 from metalswarm.bmc.redfish.tls import CertificateRefused
 from metalswarm.bmc.rmcp.udp import Unreachable
 from metalswarm.errors import BmcError, BmcFault
@@ -35,7 +35,7 @@ def describe(answer: Answer, secrets: Collection[str] = ()) -> str:
     :param secrets: passwords to remove from the messages, because some BMCs repeat them.
     """
     texts = [text for message in _messages(answer) if (text := _text(message, secrets))]
-    text = "; ".join(dict.fromkeys(texts)) or _text(_error(answer), secrets)
+    text = "; ".join(dict.fromkeys(texts)) or _text(object_at(answer.json(), "error"), secrets)
     return f"HTTP {answer.status}" + (f" ({text[:_SHOWN]})" if text else "")
 
 
@@ -94,7 +94,7 @@ def argument_of(answer: Answer, keys: Collection[str]) -> str:
 
 def _messages(answer: Answer) -> Iterator[dict[str, Any]]:
     data = answer.json()
-    for holder in (_error(answer), data):
+    for holder in (object_at(data, "error"), data):
         messages = holder.get("@Message.ExtendedInfo")
         for message in messages if isinstance(messages, list) else ():
             if isinstance(message, dict):
@@ -104,11 +104,6 @@ def _messages(answer: Answer) -> Iterator[dict[str, Any]]:
 def _key(message: dict[str, Any]) -> str:
     named = message.get("MessageId")
     return named.rpartition(".")[2] if isinstance(named, str) else ""
-
-
-def _error(answer: Answer) -> dict[str, Any]:
-    error = answer.json().get("error")
-    return error if isinstance(error, dict) else {}
 
 
 def _text(message: dict[str, Any], secrets: Collection[str]) -> str:

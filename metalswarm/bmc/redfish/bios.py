@@ -10,7 +10,7 @@ from metalswarm.bmc.quirks import Treatment
 from metalswarm.bmc.redfish.auth import describe, names_any
 from metalswarm.bmc.redfish.changes import etag_of, store
 from metalswarm.bmc.redfish.connection import RedfishConnection, patch
-from metalswarm.bmc.redfish.http import Answer
+from metalswarm.bmc.redfish.http import Answer, object_at
 from metalswarm.bmc.redfish.systems import link_to
 from metalswarm.errors import BUSY_CODES, BmcError, BmcFault
 
@@ -75,8 +75,7 @@ class RedfishBios:
     def _change(self, wanted: Mapping[str, BiosValue]) -> tuple[Mapping[str, Any], str, str]:
         missing, tag = self._missing(wanted)
         body: dict[str, Any] = {"Attributes": missing}
-        settings = self._resource.get(_SETTINGS)
-        offered = settings.get("SupportedApplyTimes") if isinstance(settings, dict) else None
+        offered = object_at(self._resource, _SETTINGS).get("SupportedApplyTimes")
         if isinstance(offered, list) and _ON_RESET in offered:
             body["@Redfish.SettingsApplyTime"] = {"ApplyTime": _ON_RESET}
         return body, self._settings, tag
@@ -111,8 +110,7 @@ class RedfishBios:
 
 
 def _attributes(resource: Mapping[str, Any]) -> dict[str, BiosValue | None]:
-    found = resource.get("Attributes")
-    items = found.items() if isinstance(found, dict) else ()
+    items = object_at(resource, "Attributes").items()
     return {name: value if isinstance(value, str | int) else None for name, value in items}
 
 

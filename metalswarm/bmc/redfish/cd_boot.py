@@ -10,6 +10,7 @@ from metalswarm.bmc.quirks import Treatment
 from metalswarm.bmc.redfish.boot import encode_override, refused_target
 from metalswarm.bmc.redfish.changes import etag_of, store
 from metalswarm.bmc.redfish.connection import RedfishConnection, patch
+from metalswarm.bmc.redfish.http import object_at
 from metalswarm.errors import BmcError, BmcFault
 
 _FIRST, _ONCE = "ServerBoot.1.FirstBootDevice", "ServerBoot.1.BootOnce"
@@ -25,19 +26,27 @@ class _System(Protocol):
 
 
 @dataclass
-class OverrideBoot:
-    """Implementation of :class:`metalswarm.bmc.interface.CdBoot` by the boot override."""
-
+class _CdBoot:
     system: _System
     connection: RedfishConnection
+
+    def is_legacy(self) -> bool:
+        return self.system.read_boot()[0].get("BootSourceOverrideMode") == "Legacy"
+
+    def _not_offered(self, reason: str) -> BmcError:
+        what, cure = "offers no UEFI boot from a virtual CD", f"update the BMC's firmware. {OTHER_METHOD}"
+        return failure(self.connection.address, BmcFault.COMMAND, what, seen=reason, next_step=cure)
+
+
+@dataclass
+class OverrideBoot(_CdBoot):
+    """Implementation of :class:`metalswarm.bmc.interface.CdBoot` by the boot override."""
+
     treatment: Treatment
 
     def check(self) -> None:
         if (reason := self._refusal(once=True)) and self._refusal(once=False):
-            raise _not_offered(self.connection, reason)
-
-    def is_legacy(self) -> bool:
-        return _is_legacy(self.system)
+            raise self._not_offered(reason)
 
     def request(self) -> None:
         try:
@@ -55,19 +64,17 @@ class OverrideBoot:
 
 
 @dataclass
-class AttributeBoot:
+class AttributeBoot(_CdBoot):
     """Implementation of :class:`metalswarm.bmc.interface.CdBoot` by the attributes of an iDRAC.
 
     :ivar manager: its path.
     """
 
-    system: _System
-    connection: RedfishConnection
     manager: str
 
     def check(self) -> None:
         if not self._path:
-            raise _not_offered(self.connection, f"its manager has no attribute {_FIRST}")
+            raise self._not_offered(f"its manager has no attribute {_FIRST}")
         if self.is_legacy():
             raise failure(
                 self.connection.address,
@@ -75,9 +82,6 @@ class AttributeBoot:
                 "cannot switch its server from legacy BIOS to UEFI for a virtual CD",
                 next_step=f"set the boot mode UEFI in the server's firmware. {OTHER_METHOD}",
             )
-
-    def is_legacy(self) -> bool:
-        return _is_legacy(self.system)
 
     def request(self) -> None:
         self.system.set_boot_device(BootTarget.DEFAULT, once=False, efi=None)
@@ -99,8 +103,7 @@ class AttributeBoot:
         answer = self.connection.request("GET", path, f"read {path}")
         if self.connection.retry_after(answer) is not None:
             raise self.connection.refusal(answer, f"does not return {path}")
-        attributes = answer.json().get("Attributes")
-        return str(attributes.get(_FIRST) or "").upper() if isinstance(attributes, dict) else ""
+        return str(object_at(answer.json(), "Attributes").get(_FIRST) or "").upper()
 
     def _store(self, values: dict[str, str]) -> None:
         connection, path, wanted = self.connection, self._path, values[_FIRST]
@@ -121,12 +124,3 @@ class AttributeBoot:
         if seen != wanted.upper():
             what = f"did not store the first boot device {wanted}"
             raise failure(connection.address, BmcFault.NOT_APPLIED, what, tried=tried, seen=seen)
-
-
-def _is_legacy(system: _System) -> bool:
-    return system.read_boot()[0].get("BootSourceOverrideMode") == "Legacy"
-
-
-def _not_offered(connection: RedfishConnection, reason: str) -> BmcError:
-    what, cure = "offers no UEFI boot from a virtual CD", f"update the BMC's firmware. {OTHER_METHOD}"
-    return failure(connection.address, BmcFault.COMMAND, what, seen=reason, next_step=cure)

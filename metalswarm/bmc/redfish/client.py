@@ -36,7 +36,7 @@ from metalswarm.bmc.redfish.cd_boot import AttributeBoot, OverrideBoot
 from metalswarm.bmc.redfish.changes import etag_of
 from metalswarm.bmc.redfish.connection import ROOT, RedfishConnection
 from metalswarm.bmc.redfish.health import decode_health, failing_parts, read_events
-from metalswarm.bmc.redfish.http import is_path
+from metalswarm.bmc.redfish.http import is_path, object_at
 from metalswarm.bmc.redfish.identifiers import host_macs, read_cards, text_of, uuid_of
 from metalswarm.bmc.redfish.identify import set_identify
 from metalswarm.bmc.redfish.media import RedfishMedia
@@ -70,17 +70,10 @@ def decode_power_state(system: Mapping[str, Any]) -> Power | Between:
     return _STATES.get(str(word), Between(str(word) if word else "not given"))
 
 
-def reset_action(system: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return the system's description of its reset action. Empty if it has none."""
-    actions = system.get("Actions")
-    action = actions.get("#ComputerSystem.Reset") if isinstance(actions, dict) else None
-    return action if isinstance(action, dict) else {}
-
-
 def offered_resets(action: Mapping[str, Any], info: Mapping[str, Any] | None = None) -> tuple[str, ...] | None:
     """List the reset types that a BMC offers. None if it has no list; then the standard types are allowed.
 
-    :param action: result of :func:`reset_action`.
+    :param action: the system's description of its reset action.
     :param info: the resource named by its `@Redfish.ActionInfo`, if any.
     """
     values = action.get("ResetType@Redfish.AllowableValues")
@@ -102,7 +95,7 @@ class Service:
 
     :ivar root: the service root; empty if unknown.
     :ivar systems: path of each host's system.
-    :ivar offers_basic: see :class:`RedfishConnection`.
+    :ivar offers_basic: see :class:`metalswarm.bmc.redfish.auth.Authorization`.
     :ivar settings: path to write a property of a system to: the system, or its settings resource.
     """
 
@@ -152,13 +145,13 @@ class RedfishBmc:
             service.root = root
         if is_path(sessions := link_to(service.root, "Links", "Sessions")):
             self._connection.sessions = sessions
-        self._connection.offers_basic = service.offers_basic
+        self._connection.authorization.offers_basic = service.offers_basic
         self._learn()
         if self.address.host not in service.systems:
             service.systems[self.address.host] = find_system(self._connection, service.root)
         self._path = service.systems[self.address.host]
         self._read_system()
-        service.offers_basic = self._connection.offers_basic
+        service.offers_basic = self._connection.authorization.offers_basic
         self._learn()
         self._seen_at = self._now()
 
@@ -186,7 +179,7 @@ class RedfishBmc:
 
         :raises BmcError: PRIVILEGE, UNREACHABLE, or a login error; never for a lost answer.
         """
-        description = reset_action(self._system)
+        description = object_at(self._system, "Actions", "#ComputerSystem.Reset")
         info = description.get("@Redfish.ActionInfo")
         named = "ResetType@Redfish.AllowableValues" in description
         described = self._connection.get(info).json() if isinstance(info, str) and not named else None
@@ -224,8 +217,10 @@ class RedfishBmc:
 
     def read_boot(self) -> tuple[dict[str, Any], str, str]:
         """Return the pending `Boot` object, the path to write it to, and its ETag."""
-        resource, path, tag = self._pending("Boot", lambda found: "BootSourceOverrideTarget" in _boot_of(found))
-        return _boot_of(resource), path, tag
+        resource, path, tag = self._pending(
+            "Boot", lambda found: "BootSourceOverrideTarget" in object_at(found, "Boot")
+        )
+        return object_at(resource, "Boot"), path, tag
 
     def power_restore(self) -> PowerRestore | None:
         return read_restore(self, self._connection)
@@ -338,8 +333,3 @@ class RedfishBmc:
 
     def close(self) -> None:
         self._connection.close()
-
-
-def _boot_of(resource: dict[str, Any]) -> dict[str, Any]:
-    boot = resource.get("Boot")
-    return boot if isinstance(boot, dict) else {}

@@ -64,25 +64,16 @@ class RedfishConnection:
         self._http = http
         self._timeout = timeout
         self._pace = pace
-        self._login = Authorization(address, login, http, deadline.run, sessions=lambda: self.sessions)
+        self.authorization = Authorization(address, login, http, deadline.run, sessions=lambda: self.sessions)
         self._secrets = (login.password,)
         self._concealed = b""
         self._busy: frozenset[str] = frozenset()
         self._reached = False
 
-    @property
-    def offers_basic(self) -> bool | None:
-        """Return True if the BMC offers Basic authentication; None if unknown."""
-        return self._login.offers_basic
-
-    @offers_basic.setter
-    def offers_basic(self, offers: bool | None) -> None:
-        self._login.offers_basic = offers
-
     def learn(self, *, busy: Iterable[str] = (), full: Iterable[str] = ()) -> None:
         """Add message keys by which this BMC reports "busy" and "no free session"."""
         self._busy |= frozenset(busy)
-        self._login.learn(full)
+        self.authorization.learn(full)
 
     def conceal(self, secret: str) -> None:
         """Remove a text from the answers to changes, because some BMCs repeat the request in their messages."""
@@ -139,7 +130,7 @@ class RedfishConnection:
             self._pace.wait(self.deadline.run, self.address.host)
             once = limit.within(max(_ANSWER, limit.remaining / 2))
             try:
-                own = {} if public else self._login.headers(once, attempts.tried)
+                own = {} if public else self.authorization.headers(once, attempts.tried)
                 answer = self._exchange(method, path, {**(headers or {}), **own}, body, once)
             except LoginLater as later:
                 answer = later.answer
@@ -190,10 +181,10 @@ class RedfishConnection:
         """
         if answer.status == 401:
             if not public:
-                self._login.refused(answer, attempts.tried)
+                self.authorization.refused(answer, attempts.tried)
             return False
         if not public and answer.status < 500 and answer.status not in BUSY_CODES:
-            self._login.accepted()
+            self.authorization.accepted()
         if answer.status == _FORBIDDEN and _FORBIDDEN not in final:
             raise self.refusal(answer, f"refuses to {attempts.what}")
         return True
@@ -219,7 +210,7 @@ class RedfishConnection:
         answer = self._http.exchange(method, path, headers=headers, body=body, limit=limit)
         self._answer_seconds = clock() - sent
         if answer.ok and self._answer_seconds >= _SLOW:
-            self._login.delay = self._answer_seconds
+            self.authorization.delay = self._answer_seconds
             if "deadlines.bmc" in self._granted.setting:
                 self._extend_deadline()
         if self._concealed and method != "GET":
@@ -237,7 +228,7 @@ class RedfishConnection:
     def cleaning_up(self) -> Iterator[None]:
         """Give the block a deadline of its own, so that it can undo a change after a timeout or Ctrl-C."""
         usual = self.deadline, self._granted
-        seconds = max(_CLEAN_UP, _PATIENCE * self._login.delay)
+        seconds = max(_CLEAN_UP, _PATIENCE * self.authorization.delay)
         self.deadline = self._granted = Run(clock=self.deadline.run.clock).deadline(seconds)
         try:
             yield
@@ -274,7 +265,7 @@ class RedfishConnection:
     def close(self) -> None:
         """End session and connection. Never raises; may be called again."""
         try:
-            self._login.close()
+            self.authorization.close()
         finally:
             self._http.close()
 

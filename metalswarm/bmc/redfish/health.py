@@ -6,7 +6,7 @@ from typing import Any
 
 from metalswarm.bmc.interface import Event, Health, Part, printable, worst
 from metalswarm.bmc.redfish.connection import RedfishConnection
-from metalswarm.bmc.redfish.http import Answer
+from metalswarm.bmc.redfish.http import Answer, object_at
 from metalswarm.bmc.redfish.systems import link_to, member_paths, members_of, next_page
 
 _HEALTH = {"OK": Health.OK, "Warning": Health.WARNING, "Critical": Health.CRITICAL}
@@ -37,7 +37,7 @@ _DUPLICATES = {
 
 def decode_health(resource: Mapping[str, Any]) -> Health | None:
     """Decode the health of a resource and its parts. None if it is absent or reports none."""
-    status = _object(resource.get("Status"))
+    status = object_at(resource, "Status")
     # OpenBMC lists an absent temperature sensor as enabled and critical, without a reading.
     if status.get("State") == "Absent" or resource.get("ReadingCelsius", 0) is None:
         return None
@@ -67,7 +67,7 @@ class _Reader:
             yield from self.below(resource, rest) if rest else (resource,)
 
     def _follow(self, link: Mapping[str, Any]) -> Mapping[str, Any]:
-        path = link_to({"link": link}, "link")
+        path = link_to(link)
         if not path or path.rstrip("/") in self._visited:
             return {}
         self._visited.add(path.rstrip("/"))
@@ -102,7 +102,7 @@ def failing_parts(connection: RedfishConnection, root: Mapping[str, Any], system
                 named.add(message)
                 yield Part(_name(owner), health, message)
         # As over IPMI, an intrusion alone is no fault. But some BMCs count it in the system's health.
-        intrusion = _INTRUSIONS.get(str(_object(owner.get("PhysicalSecurity")).get("IntrusionSensor")))
+        intrusion = _INTRUSIONS.get(str(object_at(owner, "PhysicalSecurity").get("IntrusionSensor")))
         if intrusion and overall in _FAILING:
             yield Part("Intrusion sensor", overall, f"{intrusion}; close it and reset the sensor")
     reader.check()
@@ -113,7 +113,7 @@ def _owners(reader: _Reader, root: Mapping[str, Any], system: Mapping[str, Any])
     yield from reader.below(system, "Links/Chassis")
     yield system
     for chassis in reader.below(root, "Chassis/Members"):
-        systems = _objects(_object(chassis.get("Links")).get("ComputerSystems"))
+        systems = _objects(object_at(chassis, "Links").get("ComputerSystems"))
         if [each.get("@odata.id") for each in systems] == [system.get("@odata.id")]:
             yield chassis
 
@@ -135,7 +135,7 @@ def _failing_below(reader: _Reader, parent: Mapping[str, Any]) -> Iterator[Part]
 
 def _conditions(resource: Mapping[str, Any]) -> dict[str, Health]:
     """Return the severity of each problem that a resource reports, by its message."""
-    status = _object(resource.get("Status"))
+    status = object_at(resource, "Status")
     return {
         printable(str(each.get("Message") or each.get("MessageId"))): health
         for each in _objects(status.get("Conditions"))
@@ -150,9 +150,9 @@ def _name(resource: Mapping[str, Any]) -> str:
 
 def _part(resource: Mapping[str, Any], health: Health) -> Part:
     name, location = _name(resource), resource.get("PhysicalLocation") or resource.get("Location")
-    label = _object(_object(location).get("PartLocation")).get("ServiceLabel") or resource.get("DeviceLocator")
+    label = object_at(location, "PartLocation").get("ServiceLabel") or resource.get("DeviceLocator")
     place = label or (isinstance(location, str) and location)
-    state, serial = _object(resource.get("Status")).get("State"), resource.get("SerialNumber")
+    state, serial = object_at(resource, "Status").get("State"), resource.get("SerialNumber")
     details = (
         resource.get("FailurePredicted") is True and "failure predicted",
         state != "Enabled" and state,
@@ -217,10 +217,6 @@ def _created(entry: Mapping[str, Any]) -> datetime:
     except ValueError:
         time = datetime.min
     return time if time.tzinfo else time.replace(tzinfo=UTC)
-
-
-def _object(value: Any) -> Mapping[str, Any]:
-    return value if isinstance(value, dict) else {}
 
 
 def _objects(value: Any) -> list[Mapping[str, Any]]:

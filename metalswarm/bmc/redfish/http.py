@@ -12,6 +12,7 @@ from typing import Any
 
 import httpcore
 
+from metalswarm.bmc.errors import cancelled
 from metalswarm.bmc.redfish.tls import (
     AnyCertificate,
     CertificateRefused,
@@ -21,7 +22,6 @@ from metalswarm.bmc.redfish.tls import (
     refuses_ciphers,
 )
 from metalswarm.bmc.rmcp.udp import Endpoint, Route, Unreachable
-from metalswarm.errors import Cancelled
 from metalswarm.logs.debug_log import logged
 from metalswarm.wait import Deadline
 
@@ -151,7 +151,7 @@ class Wire(httpcore.NetworkBackend):
         try:
             sock.setblocking(False)
             code = sock.connect_ex((self._endpoint.address, self._endpoint.port))
-            if code == _IN_PROGRESS:
+            if code == errno.EINPROGRESS:
                 self.wait(sock, select.POLLOUT)
                 code = sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
             if code:
@@ -188,19 +188,12 @@ class Wire(httpcore.NetworkBackend):
         ready.register(sock, event)
         while True:
             if self.limit.run.cancel.is_set():
-                raise Cancelled(
-                    "cancelled while waiting for its BMC",
-                    host=self._host,
-                    next_step="run the same command again; it resumes",
-                )
+                raise cancelled(self._host)
             left = self.limit.remaining
             if ready.poll(max(0.0, min(left, _SLICE)) * 1000):
                 return
             if left <= 0:
                 raise Silence(f"no answer within {self.limit.seconds:.0f} s")
-
-
-_IN_PROGRESS = errno.EINPROGRESS
 
 
 def _describe(error: OSError) -> str:
@@ -255,6 +248,13 @@ class Answer:
         except ValueError, RecursionError:
             return {}
         return data if isinstance(data, dict) and not _is_deep(data) else {}
+
+
+def object_at(value: Any, *keys: str) -> dict[str, Any]:
+    """Return the JSON object under these keys. Empty if the BMC has none there, or a value of another type."""
+    for key in keys:
+        value = value.get(key) if isinstance(value, dict) else None
+    return value if isinstance(value, dict) else {}
 
 
 def _is_deep(data: Any) -> bool:

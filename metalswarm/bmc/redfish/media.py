@@ -11,7 +11,7 @@ from metalswarm.bmc.quirks import Treatment
 from metalswarm.bmc.redfish.auth import needs_license
 from metalswarm.bmc.redfish.changes import etag_of
 from metalswarm.bmc.redfish.connection import RedfishConnection, patch
-from metalswarm.bmc.redfish.http import Answer
+from metalswarm.bmc.redfish.http import Answer, object_at
 from metalswarm.bmc.redfish.systems import link_to, member_paths
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.wait import Pending, wait_until
@@ -48,9 +48,7 @@ class _Drive:
 
     def target(self, action: str) -> str:
         """Return the path of an action. Empty if the drive lacks it."""
-        actions = self.shown.get("Actions")
-        found = actions.get(f"#VirtualMedia.{action}") if isinstance(actions, dict) else None
-        return str(found.get("target") or "") if isinstance(found, dict) else ""
+        return str(object_at(self.shown, "Actions", f"#VirtualMedia.{action}").get("target") or "")
 
 
 def _demanded(answer: Answer, url: str) -> dict[str, object]:
@@ -67,8 +65,7 @@ def _demanded(answer: Answer, url: str) -> dict[str, object]:
 
 
 def _has_several_servers(manager: Mapping[str, Any]) -> bool:
-    links = manager.get("Links")
-    servers = links.get("ManagerForServers") if isinstance(links, dict) else None
+    servers = object_at(manager, "Links").get("ManagerForServers")
     return isinstance(servers, list) and len(servers) > 1
 
 

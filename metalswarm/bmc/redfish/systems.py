@@ -8,7 +8,7 @@ from typing import Any, Protocol
 from metalswarm.bmc.errors import AGAIN, RESTART, advice, failure
 from metalswarm.bmc.quirks import Device, treatment_of
 from metalswarm.bmc.redfish.connection import RedfishConnection
-from metalswarm.bmc.redfish.http import Answer
+from metalswarm.bmc.redfish.http import Answer, object_at
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.values.identifiers import same_serial, same_uuid
@@ -63,7 +63,7 @@ def link_to(resource: Mapping[str, Any], *keys: str) -> str:
         value = value.get(key) if isinstance(value, dict) else None
     if isinstance(value, list):
         value = value[0] if value else None
-    path = value.get("@odata.id") if isinstance(value, dict) else None
+    path = object_at(value).get("@odata.id")
     return path if isinstance(path, str) and _PLAIN.fullmatch(path) and not _MARKS & set(path) else ""
 
 
@@ -72,8 +72,7 @@ def device_of(root: Mapping[str, Any], system: Mapping[str, Any]) -> Device:
 
     :param system: empty if unknown.
     """
-    oem = root.get("Oem")
-    makers = [system.get("Manufacturer"), root.get("Vendor"), *(oem if isinstance(oem, dict) else ())]
+    makers = [system.get("Manufacturer"), root.get("Vendor"), *object_at(root, "Oem")]
     return Device(maker=_words(makers), product=_words([system.get("Model"), root.get("Product")]))
 
 
@@ -96,7 +95,7 @@ def member_paths(connection: Reads, collection: str) -> Iterator[str]:
 
     :raises BmcError: the BMC does not return the collection.
     """
-    return filter(None, (link_to({"member": member}, "member") for member in members_of(connection, collection)))
+    return filter(None, (link_to(member) for member in members_of(connection, collection)))
 
 
 def members_of(connection: Reads, collection: str) -> Iterator[dict[str, Any]]:

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any
 
 from metalswarm.bmc.errors import SET_BY_HAND, advice, failure
@@ -35,21 +35,19 @@ _PAUSE = 2.0  # seconds before a BMC without a free session is tried again
 _LOST = (Silence, Hangup, Garbled, Unreachable, CertificateRefused)
 
 
+@dataclass
 class RedfishPasswordLogin:
     """Implementation of :class:`metalswarm.bmc.interface.PasswordLogin`. Each login opens a session.
 
-    :param http: makes a new connection.
-    :param timeout: seconds without an answer or a free session until a login fails.
+    :ivar new_http: makes a new connection.
+    :ivar timeout: seconds without an answer or a free session until a login fails.
     """
 
-    def __init__(
-        self, address: BmcAddress, http: Callable[[], Http], deadline: Deadline, *, timeout: float, pace: RateLimit
-    ) -> None:
-        self.address = address
-        self.deadline = deadline
-        self._new_http = http
-        self._timeout = timeout
-        self._pace = pace
+    address: BmcAddress
+    new_http: Callable[[], Http]
+    deadline: Deadline
+    timeout: float
+    pace: RateLimit
 
     def login(self, profile: str, login: BmcLogin, *, timeout: float | None = None) -> RedfishAccount:
         """Log in once.
@@ -58,9 +56,9 @@ class RedfishPasswordLogin:
             PROTOCOL.
         """
         address = replace(self.address, credentials=profile)
-        account = RedfishAccount(address, login, self._new_http(), self.deadline, self._pace)
+        account = RedfishAccount(address, login, self.new_http(), self.deadline, self.pace)
         try:
-            account.open(self.deadline.within(self._timeout if timeout is None else timeout))
+            account.open(self.deadline.within(self.timeout if timeout is None else timeout))
         except BaseException:
             account.close()
             raise

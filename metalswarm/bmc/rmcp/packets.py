@@ -202,7 +202,6 @@ def unseal(keys: SessionKeys, session: int, datagram: bytes) -> bytes:
     return plain[: len(plain) - 1 - plain[-1]]
 
 
-_RMCP = bytes((0x06, 0x00, 0xFF, 0x07))
 # Authentication type none, sequence 0, session 0.
 _NO_SESSION = bytes(9)
 _LENGTH_AT = len(_RMCP) + len(_NO_SESSION)

@@ -123,6 +123,8 @@ class Session:
     :param on_login: called with the suite that has worked.
     :param kg: the BMC key, if the BMC has one besides the user's password.
     :param random: source of random bytes; tests replace it.
+    :ivar privilege: administrator, or operator if the BMC refuses that.
+    :ivar guid: of the managed system, from the login (RAKP message 2, IPMI 2.0 section 13.21); empty before.
     :ivar former: sessions to close again after the next successful login.
     :ivar unanswered: seconds lost on cipher suites that got no answer, by number.
     """
@@ -153,10 +155,10 @@ class Session:
         self._console_id = 0
         self._bmc_id = 0
         self._keys: SessionKeys | None = None
-        self._guid = b""
+        self.guid = b""
         self._sequence = 0
         self._request_sequence = 0
-        self._privilege = Privilege.ADMINISTRATOR
+        self.privilege = Privilege.ADMINISTRATOR
         self._quickest = 0.0
         self._busy = (0, 0.0)  # completion code and time of the last such answer
         self._wire: UdpWire | None = None
@@ -170,16 +172,6 @@ class Session:
     def suite(self) -> CipherSuite | None:
         """The cipher suite of the open session."""
         return self._keys.suite if self._keys else None
-
-    @property
-    def privilege(self) -> Privilege:
-        """Privilege of the session: administrator, or operator if the BMC refuses that."""
-        return self._privilege
-
-    @property
-    def guid(self) -> bytes:
-        """GUID of the managed system from the login (RAKP message 2, IPMI 2.0 section 13.21); empty before."""
-        return self._guid
 
     def login(self, *, timeout: float) -> None:
         """Open the session.
@@ -244,10 +236,8 @@ class Session:
                     self._run.pause(_FORGOTTEN_PAUSE, host=self._address.host)
                 elif error.mixed_up and mixed_up < _MIXED_UP:
                     mixed_up += 1
-                elif (
-                    error.status in (Status.INVALID_ROLE, Status.ROLE_REFUSED) and self._privilege > Privilege.OPERATOR
-                ):
-                    self._privilege = Privilege.OPERATOR
+                elif error.status in (Status.INVALID_ROLE, Status.ROLE_REFUSED) and self.privilege > Privilege.OPERATOR:
+                    self.privilege = Privilege.OPERATOR
                 else:
                     refusals.append(error)
                     self._give_up_suite(suites, refusals)
@@ -284,14 +274,14 @@ class Session:
         if len(suites) == 1:
             raise next((error for error in reversed(errors) if error.fault is not BmcFault.SUITE), errors[-1]) from None
         suites.pop(0)
-        self._privilege = Privilege.ADMINISTRATOR
+        self.privilege = Privilege.ADMINISTRATOR
 
     def _attempt(self, suite: CipherSuite, limit: Deadline, wait: float, open_wait: float | None) -> None:
         assert self._wire
-        handshake = Handshake(self._wire, suite, self._privilege, self._name, self._password, self._kg, self._random)
+        handshake = Handshake(self._wire, suite, self.privilege, self._name, self._password, self._kg, self._random)
         try:
             self._keys = handshake.run(limit, lambda first: self._rakp_wait(wait, first), open_wait=open_wait)
-            self._guid = handshake.guid
+            self.guid = handshake.guid
         except BaseException:
             handshake.abandon()
             raise
@@ -317,13 +307,13 @@ class Session:
         while True:
             try:
                 reply = self._exchange(
-                    Request(0x06, _SET_PRIVILEGE, bytes((self._privilege,))), limit.within(self.patience(_ONCE_WAIT))
+                    Request(0x06, _SET_PRIVILEGE, bytes((self.privilege,))), limit.within(self.patience(_ONCE_WAIT))
                 )
             except NoReply:
                 raise NoAnswer("no answer to Set Session Privilege Level") from None
             if reply.code == 0:
                 return
-            self._tried.append(f"Set Session Privilege Level {self._privilege.name.lower()}: code {reply.code:#04x}")
+            self._tried.append(f"Set Session Privilege Level {self.privilege.name.lower()}: code {reply.code:#04x}")
             if reply.code in BUSY_CODES:
                 self._busy = (reply.code, self._run.clock())
                 self._run.pause(_BUSY_PAUSE, host=self._address.host)
@@ -331,13 +321,13 @@ class Session:
                     raise NoAnswer("the BMC is busy")
                 continue
             # Some BMCs accept the user as administrator and refuse the privilege here. pyghmi retries in the same way.
-            if reply.code in _CLOSED_TO_USER and self._privilege is Privilege.ADMINISTRATOR:
-                self._privilege = Privilege.OPERATOR
+            if reply.code in _CLOSED_TO_USER and self.privilege is Privilege.ADMINISTRATOR:
+                self.privilege = Privilege.OPERATOR
                 continue
             raise failure(
                 self._address,
                 BmcFault.PRIVILEGE,
-                f"refuses this user the privilege {self._privilege.name.lower()}",
+                f"refuses this user the privilege {self.privilege.name.lower()}",
                 tried=self._tried,
                 code=reply.code,
             )

@@ -7,7 +7,7 @@ from contextlib import AbstractContextManager, ExitStack
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from metalswarm.errors import Cancelled
+from metalswarm.bmc.errors import cancelled
 from metalswarm.wait import Deadline, Run
 
 _LARGEST = 1024
@@ -128,11 +128,7 @@ class UdpWire:
                     return
             except OSError as error:
                 raise Unreachable(error.strerror or str(error)) from None
-        raise Cancelled(
-            "cancelled while waiting for its BMC",
-            host=self._host,
-            next_step="run the same command again; it resumes",
-        )
+        raise cancelled(self._host)
 
     def _check_relay(self) -> None:
         if self._relayed and self._relayed.failure:

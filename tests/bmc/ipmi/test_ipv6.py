@@ -79,11 +79,11 @@ def test_presence_and_the_choice_of_a_protocol(ipmi, service, tmp_path) -> None:
     responder, shown, _ = service
     run = Run()
     assert answers_ipmi(LOOPBACK, ipmi.port, run.deadline(5))
-    assert answers_redfish(LOOPBACK, responder.port, run.deadline(5))
     pool = BmcPool(OneLogin(BmcLogin(USER, PASSWORD)), sessions=8, per_subnet=8, interval=0, root=tmp_path)
     either = BmcAddress(
         "n1", LOOPBACK, ipmi.port, BmcProtocol.AUTO, "rack", redfish_port=responder.port, fingerprint=shown.fingerprint
     )
+    assert answers_redfish(either, run.deadline(5), run.deadline(5))
     with pool.open(either, deadline=run.deadline(60)) as bmc:
         assert isinstance(bmc, RedfishBmc)
         assert bmc.power() is Power.OFF

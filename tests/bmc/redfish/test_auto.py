@@ -44,9 +44,10 @@ def spoken(pool, address: BmcAddress, run: Run | None = None) -> BmcProtocol:
 
 def test_presence_is_seen_without_a_login(redfish, ipmi):
     responder, run = redfish(), Run()
-    assert answers_redfish("127.0.0.1", responder.port, run.deadline(5))
+    bmc = BmcAddress("n1", "127.0.0.1", ipmi.port, BmcProtocol.AUTO, "rack", redfish_port=responder.port)
+    assert answers_redfish(bmc, run.deadline(5), run.deadline(5))
     assert answers_ipmi("127.0.0.1", ipmi.port, run.deadline(5))
-    assert not answers_redfish("127.0.0.1", dead(), run.deadline(5))
+    assert not answers_redfish(replace(bmc, redfish_port=dead()), run.deadline(5), run.deadline(5))
     assert not answers_ipmi("127.0.0.1", dead(socket.SOCK_DGRAM), run.deadline(1))
     assert {entry[2] for entry in responder.log} == {""}
 
