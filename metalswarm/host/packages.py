@@ -236,23 +236,22 @@ class Packages(ABC):
                 pid = holder.pid
             return Pending(str(holder)) if holder else True
 
+        def busy(late: str, seen: str) -> HostError:
+            step = str(lock_held(host, pid)) if pid else ""
+            return HostError(late, fault=HostFault.TIMEOUT, host=host, tried=self.locks, seen=seen, next_step=step)
+
         host = self.ssh.access.host
         wait_until(
             "cloud-init finishes its first boot",
             lambda: first_boot_ended(self.ssh),
             deadline=deadline,
-            fail=lambda late, seen: self._busy(late, ("cloud-init status",), seen, first_boot_late(host)),
+            fault=HostFault.TIMEOUT,
+            tried=["cloud-init status"],
+            next_step=first_boot_late(host),
             interval=2,
             host=host,
         )
-        wait_until(
-            "the package manager is free",
-            locks,
-            deadline=deadline,
-            fail=lambda late, seen: self._busy(late, self.locks, seen, str(lock_held(host, pid)) if pid else ""),
-            interval=2,
-            host=host,
-        )
+        wait_until("the package manager is free", locks, deadline=deadline, fail=busy, interval=2, host=host)
 
     @abstractmethod
     def installed(self, name: str) -> str | None:
@@ -310,16 +309,6 @@ class Packages(ABC):
         """
         deadline.run.progress(
             f"{self.ssh.access.host}: continuing without package sources that fail: {'; '.join(failures)}"
-        )
-
-    def _busy(self, late: str, tried: Sequence[str], seen: str, next_step: str) -> HostError:
-        return HostError(
-            late,
-            fault=HostFault.TIMEOUT,
-            host=self.ssh.access.host,
-            tried=tried,
-            seen=seen,
-            next_step=next_step,
         )
 
 

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum
 from fnmatch import fnmatchcase
+from functools import partial
 
 from metalswarm.advice import by_bmc, clock_wrong, disk_full, disk_read_only, on_host
 from metalswarm.errors import HostError, HostFault
@@ -246,12 +247,10 @@ def claim(found: Marker | None, spec: ReadySpec, facts: Facts) -> tuple[Claim, M
     )
     if found is None:
         return Claim.FRESH, marker
+    not_ours = partial(HostError, fault=HostFault.NOT_OURS, host=spec.host, tried=[f"read {MARKER_PATH}"])
     if found.machine_id != facts.machine_id:
-        raise HostError(
+        raise not_ours(
             "the ownership marker belongs to another system and was copied with a disk or an image",
-            fault=HostFault.NOT_OURS,
-            host=spec.host,
-            tried=[f"read {MARKER_PATH}"],
             seen=f"marker for machine-id {found.machine_id}; this system has {facts.machine_id}",
             next_step=f"if no other stack uses the host, run {on_host(spec.host, f'rm {MARKER_PATH}')}. Then remove "
             "the "
@@ -260,22 +259,16 @@ def claim(found: Marker | None, spec: ReadySpec, facts: Facts) -> tuple[Claim, M
     ours = found.owner == spec.owner
     free = found.state is MarkerState.RELEASED
     if not ours and not free:
-        raise HostError(
+        raise not_ours(
             f"the host belongs to {found.owner}; nothing was changed on it",
-            fault=HostFault.NOT_OURS,
-            host=spec.host,
-            tried=[f"read {MARKER_PATH}"],
             seen=f"owner {found.owner}, host {found.host}, incarnation {found.incarnation}, {found.state}",
             next_step=f"remove the host from the stack {found.owner} with an update of that stack. If this stack had "
             "that name before `pulumi stack rename`, add the setting `renamed` instead. If that stack does not "
             f"exist any more, run {on_host(spec.host, _RELEASE)}",
         )
     if ours and not free and found.host != spec.host:
-        raise HostError(
+        raise not_ours(
             f"the host at this address is {found.host}; nothing was changed on it",
-            fault=HostFault.NOT_OURS,
-            host=spec.host,
-            tried=[f"read {MARKER_PATH}"],
             seen=f"owner {found.owner}, host {found.host}, incarnation {found.incarnation}",
             next_step=f"correct `hosts.{spec.host}.{spec.login_setting}` in the inventory: {found.host} has this "
             "address. To rename a host, remove it from its pool under the old name first",

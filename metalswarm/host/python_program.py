@@ -36,7 +36,7 @@ class PythonProgram:
     @cached_property
     def archive(self) -> bytes:
         """Content of a file that `python3 FILE` runs."""
-        return pack(self.sources)
+        return zip_texts(self.sources)
 
     def files_in(self, directory: str) -> dict[str, str]:
         """Return the texts, by path, for `python3 -IS DIRECTORY`. The program may keep its data there too.
@@ -46,7 +46,7 @@ class PythonProgram:
         return {f"{directory}/{path}": text for path, text in self.sources.items()}
 
 
-def pack(texts: Mapping[str, str]) -> bytes:
+def zip_texts(texts: Mapping[str, str]) -> bytes:
     """Return a zip archive. It is not compressed, because workstations with another zlib must get the same bytes."""
     content = io.BytesIO()
     with zipfile.ZipFile(content, "w") as archive:

@@ -1,11 +1,12 @@
 """systemd units on a host: write, enable, start, and wait until active."""
 
 import re
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 
 from metalswarm.advice import on_host
-from metalswarm.errors import HostError, HostFault, MetalError
+from metalswarm.errors import HostError, HostFault
 from metalswarm.host.failure import find_failure, refuse_damaged
 from metalswarm.host.script import HostScript
 from metalswarm.ssh.session import File, Ssh
@@ -111,20 +112,12 @@ def unit_files(units: Mapping[str, str]) -> list[File]:
     return [File(f"{UNIT_FOLDER}/{name}", text, 0o644) for name, text in units.items()]
 
 
-def ensure_unit(ssh: Ssh, name: str, text: str) -> bool:
-    """Write /etc/systemd/system/`name` and let systemd read it. Return True if the file changed.
-
-    :param name: with its suffix; for a drop-in "docker.service.d/10-metalswarm.conf".
-    """
-    return ensure_units(ssh, {name: text})
-
-
 def ensure_units(
     ssh: Ssh, units: Mapping[str, str], files: Sequence[File] = (), *, enabled: Sequence[str] = ()
 ) -> bool:
     """Write units and other files, and reload systemd at most once. Return True if a unit changed.
 
-    :param units: texts by name, see :func:`ensure_unit`.
+    :param units: texts by name, with its suffix; for a drop-in "docker.service.d/10-metalswarm.conf".
     :param enabled: names of changed units to enable in the same step.
     """
     written = unit_files(units)
@@ -213,7 +206,8 @@ def stop(ssh: Ssh, name: str, *, deadline: Deadline, disable: bool = True) -> bo
         now = next(states)
         return True if now.active in ("inactive", "failed") else Pending(str(now))
 
-    wait_until(f"{name} stops", probe, deadline=deadline, fail=_failure(ssh, name), interval=0.5, host=_host(ssh))
+    fail = partial(_failure, ssh, name)
+    wait_until(f"{name} stops", probe, deadline=deadline, fail=fail, interval=0.5, host=ssh.access.host)
     return True
 
 
@@ -236,7 +230,7 @@ def _job(ssh: Ssh, verb: str, name: str) -> UnitState:
         raise HostError(
             f"systemd refuses to {verb} {name}",
             fault=HostFault.COMMAND,
-            host=_host(ssh),
+            host=ssh.access.host,
             tried=[f"systemctl {verb} {name}"],
             seen=done.stderr.strip() or f"status {done.rc}",
         )
@@ -272,31 +266,24 @@ def _wait_active(ssh: Ssh, name: str, first: UnitState, deadline: Deadline, data
         if now.active == "failed" or now.sub == "auto-restart":
             refuse_damaged(ssh, name, data)
         if now.active == "failed":
-            raise _failure(ssh, name)(f"{name} has failed", str(now))
+            raise _failure(ssh, name, f"{name} has failed", str(now))
         return Pending("started; checking that it does not crash" if now.up else str(now))
 
-    fail = _failure(ssh, name)
-    wait_until(f"{name} is active", probe, deadline=deadline, fail=fail, interval=0.5, soon=False, host=_host(ssh))
+    fail = partial(_failure, ssh, name)
+    wait_until(f"{name} is active", probe, deadline=deadline, fail=fail, interval=0.5, soon=False, host=ssh.access.host)
 
 
-def _failure(ssh: Ssh, name: str) -> Callable[[str, str], MetalError]:
-    def fail(what: str, seen: str) -> HostError:
-        journal = ssh.run(
-            ["journalctl", "--no-pager", "--output=cat", f"--lines={_JOURNAL_LINES}", f"--unit={name}"], check=False
-        )
-        failure = find_failure(ssh, name)
-        lines = journal.stdout.strip().splitlines() or ["(empty)"]
-        return HostError(
-            what,
-            fault=HostFault.NOT_READY,
-            host=_host(ssh),
-            tried=[f"systemctl show {name}"],
-            seen=f"{seen}{f': {failure.cause}' if failure else ''}; journal:\n    " + "\n    ".join(lines),
-            next_step=f"correct what the journal shows. All of it: {on_host(_host(ssh), f'journalctl -u {name}')}",
-        )
-
-    return fail
-
-
-def _host(ssh: Ssh) -> str:
-    return ssh.access.host
+def _failure(ssh: Ssh, name: str, what: str, seen: str) -> HostError:
+    journal = ssh.run(
+        ["journalctl", "--no-pager", "--output=cat", f"--lines={_JOURNAL_LINES}", f"--unit={name}"], check=False
+    )
+    failure = find_failure(ssh, name)
+    lines = journal.stdout.strip().splitlines() or ["(empty)"]
+    return HostError(
+        what,
+        fault=HostFault.NOT_READY,
+        host=ssh.access.host,
+        tried=[f"systemctl show {name}"],
+        seen=f"{seen}{f': {failure.cause}' if failure else ''}; journal:\n    " + "\n    ".join(lines),
+        next_step=f"correct what the journal shows. All of it: {on_host(ssh.access.host, f'journalctl -u {name}')}",
+    )

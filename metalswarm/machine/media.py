@@ -8,24 +8,30 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import replace
+from ipaddress import ip_address, ip_interface, ip_network
 
 from metalswarm.bmc.errors import OTHER_METHOD, advice, failure
 from metalswarm.bmc.interface import Bmc, BootTarget, HasVirtualMedia, Power
 from metalswarm.context import Context
 from metalswarm.errors import BmcError, BmcFault, HostError, HostFault, MetalError
+from metalswarm.host.connection import connect
 from metalswarm.machine.boot_device import booted_by_uefi, request_boot
 from metalswarm.machine.console_log import showing_console
 from metalswarm.machine.identity import refuse_other_machine
-from metalswarm.machine.media_link import check_route, plan_link
 from metalswarm.machine.reports import await_report
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.netboot.armed import Report, has_task_of, make_medium, read_task, revoke_medium
 from metalswarm.netboot.boot_host import keep_serving, service_address
-from metalswarm.netboot.server.task_archive import task_archive
+from metalswarm.netboot.server.task_archive import RamLink, task_archive
 from metalswarm.netboot.task import MEDIUM_PREFIX, PORT, TEST_MEDIUM, Event
 from metalswarm.settings.sections.installation import BootMethod, BootSpec
+from metalswarm.settings.sections.layout import Bond, NetworkSpec
 from metalswarm.settings.spec import LastingBoot
 from metalswarm.stored.host_records import HostRecords
+from metalswarm.wait import LOOK_SECONDS
+
+_CONNECT = ("timeout", "10", "bash", "-c", ': <"/dev/tcp/$0/$1"')
+_NOT_CONNECTED = (1, 124)
 
 
 def medium_service(ctx: Context, spec: MachineSpec) -> BootSpec | None:
@@ -84,6 +90,51 @@ def try_medium(ctx: Context, boot: BootSpec, spec: MachineSpec) -> None:
         _clean_up(ctx, spec, _eject)
         raise
     _eject(_uncancelled(ctx), spec)
+
+
+def plan_link(boot: BootSpec, spec: MachineSpec, network: NetworkSpec | None, service: str) -> RamLink:
+    """Return the RAM system's link, which has the inventory's address in the installed system. No I/O.
+
+    :param service: IP address of the boot service.
+    :raises HostError: the link has no route to it.
+    """
+    network = network or NetworkSpec(0, f"{spec.access.own_address}/{ip_network(boot.subnet).prefixlen}", boot.gateway)
+    routes = [route for route in network.static_routes if ip_address(service) in ip_network(route.to)]
+    gateway = max(routes, key=lambda route: ip_network(route.to).prefixlen).via if routes else network.gateway
+    if not gateway and ip_address(service) not in ip_interface(network.address).network:
+        raise HostError(
+            f"its installer at {network.address} would have no route to the boot service at {service}",
+            fault=HostFault.NOT_READY,
+            host=spec.host,
+            next_step=f"set `boot.gateway` in the stack file to the router of {boot.subnet}",
+        )
+    lacp = network.bond is Bond.LACP
+    # A switch may require all links of its group.
+    members = spec.macs if lacp and network.nics and network.nics.count.exactly == len(spec.macs) else ()
+    return RamLink(spec.macs, network.address, gateway, network.vlan, lacp, members)
+
+
+def check_route(ctx: Context, boot: BootSpec, spec: MachineSpec) -> None:
+    """Refuse a host that would not reach the boot service. Its running system tries it, to find a firewall.
+
+    :raises HostError: it has no route, or gets no connection.
+    """
+    service, wanted = service_address(ctx, boot), ctx.fleet.hosts.get(spec.host)
+    plan_link(boot, spec, wanted.network if wanted else None, service)
+    try:
+        ssh = connect(ctx, spec.host)
+        tried = ssh.run([*_CONNECT, service, str(PORT)], timeout=2 * LOOK_SECONDS, check=False)
+    except HostError:
+        return  # A broken system is a reason for a reinstallation.
+    if tried.rc in _NOT_CONNECTED:
+        raise HostError(
+            f"it does not reach the boot service at {service} port {PORT}/tcp",
+            fault=HostFault.NOT_READY,
+            host=spec.host,
+            seen=tried.stderr.strip().partition("\n")[0] or "no answer",
+            next_step=f"allow this connection in the firewalls of the network and of {boot.place}, then run again. If "
+            "only its present system lacks the route, switch the host off before",
+        )
 
 
 @contextmanager

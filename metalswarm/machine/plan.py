@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Protocol
+from typing import TYPE_CHECKING
 
 from metalswarm.advice import by_bmc
 from metalswarm.cluster.verdict import Keep, Refuse
@@ -10,22 +10,10 @@ from metalswarm.machine.spec import MachineSpec
 from metalswarm.settings.sections.installation import BootMethod
 from metalswarm.settings.spec import Fleet, HostSpec, OnLeave, PowerState
 
+if TYPE_CHECKING:
+    from metalswarm.host.marker import Marker
+
 _POOL_TOO = "If its pool has a `generation`, move the host to a pool without one"
-
-
-class MarkerFields(Protocol):
-    """Fields of :class:`metalswarm.host.marker.Marker` that decisions use."""
-
-    @property
-    def owner(self) -> str: ...
-    @property
-    def generation(self) -> int: ...
-    @property
-    def incarnation(self) -> str: ...
-    @property
-    def state(self) -> str: ...
-    @property
-    def wipe(self) -> bool: ...
 
 
 class MissingMarker(StrEnum):
@@ -57,7 +45,7 @@ class BootState:
 
     host: str
     power_on: bool
-    marker: MarkerFields | MissingMarker
+    marker: Marker | MissingMarker
     owner: str
     generation: int
     wants_power: bool = True

@@ -329,8 +329,4 @@ def settle_restore(ctx: Context, spec: MachineSpec, *, moved: bool = False) -> s
 
 def read_restore(ctx: Context, spec: MachineSpec) -> str | None:
     """Read the power restore policy as in the settings, or `unknown`. None if the settings have none."""
-    if spec.bmc is None or spec.power_restore is None:
-        return None
-    with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(ctx.fleet.deadlines.bmc)) as bmc:
-        now = restoring(bmc, spec.bmc).power_restore()
-    return now.value if now else "unknown"
+    return settle_restore(ctx, spec, moved=True)

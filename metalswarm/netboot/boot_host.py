@@ -10,13 +10,12 @@ import threading
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import IO
 
 from metalswarm.context import Context
 from metalswarm.errors import SILENT, HostError, HostFault
 from metalswarm.host.job import Job, run_job, run_local_job
-from metalswarm.host.service import ensure_active, ensure_unit, remove_unit
-from metalswarm.netboot.archive import BOOT_PROGRAM
+from metalswarm.host.python_program import PythonProgram
+from metalswarm.host.service import ensure_active, ensure_units, remove_unit
 from metalswarm.netboot.server.dnsmasq import find_address
 from metalswarm.netboot.task import PORT
 from metalswarm.paths import path_exists
@@ -29,6 +28,9 @@ from metalswarm.wait import Pending, Run, wait_until
 # Tests that use the same machine as their boot host set the variable.
 _ROOT = f"{os.environ.get('METALSWARM_TEST_VAR_LIB', '/var/lib')}/metalswarm-boot"
 _START_SECONDS = 30.0
+BOOT_PROGRAM = PythonProgram(
+    "metalswarm.netboot.server.__main__", ("host/hardware.sh", "netboot/server/*.sh", "netboot/ram/*.sh")
+)
 
 _UNIT = """\
 [Unit]
@@ -201,7 +203,7 @@ def _prepare(ctx: Context, boot: BootSpec, images: Iterable[System]) -> None:
         ctx.shared(_Services).get(boot).start(folder)
         return
     unit = _unit(ctx, boot)
-    changed = ensure_unit(ssh, unit, _UNIT.format(interface=boot.interface, folder=folder))
+    changed = ensure_units(ssh, {unit: _UNIT.format(interface=boot.interface, folder=folder)})
     # An interrupted run may have written the files without a restart.
     serving = _script(ssh, 'cat "$1/serving" 2>/dev/null || true', folder)
     changed |= serving != hashlib.sha256(program + settings).hexdigest()
@@ -310,8 +312,12 @@ class _Service:
         log = Path(folder, "service.log")
         with self._lock:
             if self._process is None or self._process.poll() is not None:
+                # Its standard input ends with this process, whatever kills it.
+                command = [sys.executable, "-I", f"{folder}/boot.pyz", "serve", folder, "--until-eof"]
                 with log.open("wb") as output:
-                    self._process = self._spawn(folder, output)
+                    self._process = subprocess.Popen(
+                        command, stdin=subprocess.PIPE, stdout=output, stderr=output, start_new_session=True
+                    )
             # Other callers wait too: only a service that serves has marked the tasks of earlier runs as old.
             process = self._process
 
@@ -336,12 +342,6 @@ class _Service:
             fault=HostFault.NOT_READY,
             interval=0.05,
         )
-
-    @staticmethod
-    def _spawn(folder: str, output: IO[bytes]) -> subprocess.Popen[bytes]:
-        # Its standard input ends with this process, whatever kills it.
-        command = [sys.executable, "-I", f"{folder}/boot.pyz", "serve", folder, "--until-eof"]
-        return subprocess.Popen(command, stdin=subprocess.PIPE, stdout=output, stderr=output, start_new_session=True)
 
     def stop(self) -> None:
         with self._lock:

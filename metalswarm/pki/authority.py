@@ -242,24 +242,24 @@ def trusted_for_users(seed: Seeds, cluster: str, generation: int) -> str:
 
 def admits_hosts(bundle: str | None) -> bool:
     """Return True if a server with these authorities (PEM) accepts the certificates of hosts."""
-    return any(all(each.value != _NO_HOSTS for each in one.extensions) for one in _parsed(bundle or ""))
+    return any(all(each.value != _NO_HOSTS for each in one.extensions) for one in certificates_in(bundle or ""))
 
 
 def joined(*bundles: str) -> str:
     """Merge certificate bundles (PEM) without duplicates."""
-    found = {one.fingerprint(hashes.SHA256()): one for bundle in bundles for one in _parsed(bundle)}
+    found = {one.fingerprint(hashes.SHA256()): one for bundle in bundles for one in certificates_in(bundle)}
     return "".join(one.public_bytes(serialization.Encoding.PEM).decode() for one in found.values())
 
 
 def generations_in(seed: Seeds, cluster: str, bundle: str | None, known: Iterable[int]) -> frozenset[int]:
     """Return the `known` generations of a cluster's authority that a bundle contains."""
-    found = {one.fingerprint(hashes.SHA256()).hex() for one in _parsed(bundle or "")}
+    found = {one.fingerprint(hashes.SHA256()).hex() for one in certificates_in(bundle or "")}
     return frozenset(number for number in known if _authority(seed, cluster, number).fingerprint in found)
 
 
 def generation_of(seed: Seeds, cluster: str, certificate: str | None, known: Iterable[int]) -> int | None:
     """Return the one of the `known` generations that signed a certificate (PEM). None if none did."""
-    leaves = _parsed(certificate or "")
+    leaves = certificates_in(certificate or "")
     if not leaves:
         return None
     return next((number for number in known if _authority(seed, cluster, number).issued(leaves[0])), None)
@@ -278,7 +278,8 @@ def _authority(seed: Seeds, cluster: str, generation: int) -> Authority:
     return Authority.of(seed, cluster, generation)
 
 
-def _parsed(bundle: str) -> list[x509.Certificate]:
+def certificates_in(bundle: str) -> list[x509.Certificate]:
+    """Parse a bundle (PEM). Empty if it is invalid."""
     try:
         return x509.load_pem_x509_certificates(bundle.encode())
     except ValueError:

@@ -14,7 +14,7 @@ from metalswarm.advice import on_host
 from metalswarm.errors import HostError, HostFault, PlanRefused
 from metalswarm.host.package_managers import packages_of
 from metalswarm.host.script import HostScript
-from metalswarm.pki.authority import Authority, Usage
+from metalswarm.pki.authority import Authority, Usage, certificates_in
 from metalswarm.pki.secrets import derive_ec_key, derive_serial
 from metalswarm.settings.secrets.seeds import Seeds, seed_of
 from metalswarm.ssh.session import File, Ssh
@@ -56,12 +56,7 @@ def foreign_namesake(authority_seen: str | None, authority: Authority) -> bool:
 
     :param authority_seen: authorities on the host, PEM; None if there are none.
     """
-    if authority_seen is None:
-        return False
-    try:
-        found = x509.load_pem_x509_certificates(authority_seen.encode())
-    except ValueError:
-        return False
+    found = certificates_in(authority_seen or "")
     wanted = authority.parsed
     return any(seen.subject == wanted.subject and seen.public_key() != wanted.public_key() for seen in found)
 

@@ -4,7 +4,6 @@ import base64
 import hashlib
 import uuid
 from dataclasses import dataclass, field
-from typing import Protocol
 
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -12,6 +11,7 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from metalswarm.masking import keep_secrets
 from metalswarm.settings.secrets.seeds import Seeds, seed_of
+from metalswarm.settings.sections.swarm import Identity
 
 SEED_BYTES = 32
 _SALT = b"metalswarm/1"
@@ -53,17 +53,6 @@ def derive_serial(seed: bytes, *labels: str | int) -> int:
     return int.from_bytes(derive(seed, *labels, length=16), "big") >> 1 | 1
 
 
-class Rotation(Protocol):
-    """Rotation number of each kind of secret. A higher number makes a new secret."""
-
-    @property
-    def ca(self) -> int: ...
-    @property
-    def gossip(self) -> int: ...
-    @property
-    def acl(self) -> int: ...
-
-
 def fingerprint(secret: str | bytes) -> str:
     """Return 12 hex digits that distinguish two random secrets without revealing them.
 
@@ -93,7 +82,7 @@ class ClusterSecrets:
         keep_secrets({self.gossip_key: "consul-gossip-key", self.management_token: "consul-token"})
 
     @classmethod
-    def derive(cls, seed: Seeds, cluster: str, identity: Rotation) -> ClusterSecrets:
+    def derive(cls, seed: Seeds, cluster: str, identity: Identity) -> ClusterSecrets:
         """Return the secrets of `cluster` at the given rotation numbers."""
         return cls(
             cluster=cluster,

@@ -1,6 +1,6 @@
 """Public values in a stack's state from which its seeds can be recognised, but not computed.
 
-Programs import this module too, so the functions import the modules that need `cryptography`.
+Programs import this module too, so the modules that need `cryptography` load at their first use.
 """
 
 from collections.abc import Mapping
@@ -10,12 +10,12 @@ from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.secrets.seeds import split_number
 from metalswarm.settings.sections.swarm import Identity
 from metalswarm.settings.spec import Fleet, Purpose
+lazy from metalswarm.pki.authority import Authority, own_generation
+lazy from metalswarm.pki.secrets import ClusterSecrets, derive, fingerprint
 
 
 def seed_mark(seed: bytes) -> str:
     """Return a short text that differs for each seed."""
-    from metalswarm.pki.secrets import derive, fingerprint
-
     return fingerprint(derive(seed, "mark"))
 
 
@@ -57,15 +57,11 @@ class SeedTraces:
 
     def has(self, seed: bytes) -> bool:
         """Return True if the stack uses the seed or began with it. A stack keeps its earlier seeds."""
-        from metalswarm.pki.secrets import ClusterSecrets
-
         return self.uses(seed) or any(
             ClusterSecrets.derive(seed, cluster, Identity()).uuid == uuid for cluster, uuid in self.uuids.items()
         )
 
 
 def _derives(seed: bytes, cluster: str, certificate: str) -> bool:
-    from metalswarm.pki.authority import Authority, own_generation
-
     generation = own_generation(certificate)
     return Authority.of((seed,) * split_number(generation)[1], cluster, generation).certificate == certificate

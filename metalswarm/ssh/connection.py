@@ -74,6 +74,7 @@ _NO_KNOWN_HOSTS: tuple[list[str], list[str], list[str]] = ([], [], [])
 
 
 JUMP = "jump host "
+type Streams = tuple[asyncssh.SSHReader[bytes], asyncssh.SSHWriter[bytes]]
 
 
 @dataclass(frozen=True)
@@ -229,35 +230,25 @@ class Connection:
     def _room(self) -> int:
         return max(0, _SESSIONS - self._shells_in_use)
 
-    @contextlib.asynccontextmanager
-    async def stream(
-        self, address: str, port: int
-    ) -> AsyncIterator[tuple[asyncssh.SSHReader[bytes], asyncssh.SSHWriter[bytes]]]:
+    def stream(self, address: str, port: int) -> contextlib.AbstractAsyncContextManager[Streams]:
         """Open a TCP connection from the host to `address`. Closed at the end of the block. sshd does not limit these.
 
         :raises Attempt: the host cannot be reached.
         :raises asyncssh.ChannelOpenError: the host cannot connect there.
         """
-        async with self._streams(lambda connection: connection.open_connection(address, port, encoding=None)) as both:
-            yield both
+        return self._streams(lambda connection: connection.open_connection(address, port, encoding=None))
 
-    @contextlib.asynccontextmanager
-    async def socket(self, path: str) -> AsyncIterator[tuple[asyncssh.SSHReader[bytes], asyncssh.SSHWriter[bytes]]]:
+    def socket(self, path: str) -> contextlib.AbstractAsyncContextManager[Streams]:
         """Connect to a Unix socket of the host. Closed at the end of the block.
 
         :raises: see :meth:`stream`. Also if the user may not open the socket.
         """
-        async with self._streams(lambda connection: connection.open_unix_connection(path, encoding=None)) as both:
-            yield both
+        return self._streams(lambda connection: connection.open_unix_connection(path, encoding=None))
 
     @contextlib.asynccontextmanager
     async def _streams(
-        self,
-        opened: Callable[
-            [asyncssh.SSHClientConnection],
-            Awaitable[tuple[asyncssh.SSHReader[bytes], asyncssh.SSHWriter[bytes]]],
-        ],
-    ) -> AsyncIterator[tuple[asyncssh.SSHReader[bytes], asyncssh.SSHWriter[bytes]]]:
+        self, opened: Callable[[asyncssh.SSHClientConnection], Awaitable[Streams]]
+    ) -> AsyncIterator[Streams]:
         with self._use():
             note_round_trips(self.endpoint.name, 1, "forwarded connection")
             reader, writer = await self._open(opened)
@@ -339,12 +330,11 @@ class Connection:
                 self._drop(connection)
                 if last:
                     raise Attempt(Verdict.NOT_YET, describe(error)) from None
-            except asyncssh.ChannelOpenError as error:
+            except asyncssh.ChannelOpenError:
                 # asyncssh reports a connection lost in between as a refused channel.
                 if last or not connection.is_closed():
                     raise
                 self._drop(connection)
-                del error
         raise AssertionError("unreachable")
 
     @contextlib.contextmanager
@@ -409,8 +399,6 @@ class Connection:
                     keepalive_interval=_KEEPALIVE_SECONDS,
                     keepalive_count_max=_KEEPALIVE_COUNT,
                 )
-        except asyncio.CancelledError:
-            raise
         except SettingsError as error:
             raise Attempt(Verdict.FATAL, "; ".join(error.problems), error.next_step) from None
         except Exception as error:

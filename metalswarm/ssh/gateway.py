@@ -10,7 +10,7 @@ import asyncssh
 
 from metalswarm.errors import HostError
 from metalswarm.ssh.attempt import Attempt, Verdict
-from metalswarm.ssh.connection import Connection
+from metalswarm.ssh.connection import Connection, Streams
 from metalswarm.ssh.datagrams import Datagrams, Flow, RelayEnded
 from metalswarm.ssh.forwarding import ForwardingForbidden, is_forbidden
 from metalswarm.ssh.loop import LoopThread
@@ -130,7 +130,7 @@ class Gateway:
         finally:
             near_writer.close()
 
-    async def _open(self, address: str, port: int) -> tuple[asyncssh.SSHReader[bytes], asyncssh.SSHWriter[bytes]]:
+    async def _open(self, address: str, port: int) -> Streams:
         # Not `Connection.stream`: it drops the shared connection if one address does not answer.
         connection = await self._connection.connect()
         try:

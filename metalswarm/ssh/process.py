@@ -166,7 +166,6 @@ async def end(connection: Connection, tag: str, sudo: bool, *, seconds: float | 
 
 _log = logging.getLogger("metal.ssh")
 
-_CHUNK = 64 * 1024
 _STDERR_TAIL = 4096
 # Seconds from the end of a command's output to its exit status.
 _EXIT_SECONDS = 5.0

@@ -9,6 +9,7 @@ import tempfile
 from collections.abc import Callable, Coroutine, Hashable, Iterator, Sequence
 from contextlib import AbstractContextManager, AsyncExitStack, contextmanager
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -321,6 +322,7 @@ class Ssh:
         longest: int = OUTPUT_LIMIT,
     ) -> Completed:
         host = self.access.host
+        failure = partial(HostError, host=host, tried=[shown])
         note_round_trips(host, 1, shown)
         try:
             with logged("ssh", host, shown) as call:
@@ -329,42 +331,34 @@ class Ssh:
                 )
                 call.result = f"exit {done.rc}"
         except TimeoutError:
-            raise HostError(
+            raise failure(
                 "a command did not end in time and was stopped",
                 fault=HostFault.TIMEOUT,
-                host=host,
-                tried=[shown],
                 seen=f"still running after {timeout:.0f} s",
                 next_step="run the same command again. What is busy on the host: "
                 f"{on_host(host, 'top -bn1 | head -n 20')}",
             ) from None
         except Attempt as failed:
-            raise HostError(
+            raise failure(
                 "the host cannot be reached over SSH",
                 fault=HostFault.UNREACHABLE,
-                host=host,
-                tried=[shown],
                 seen=failed.seen,
                 next_step="run the same command again. If the host still does not answer, look at its console and its "
                 f"network. {by_bmc(host, power='cycle')}",
             ) from None
         except Vanished as gone:
-            raise HostError(
+            raise failure(
                 "the connection was lost while a command ran; it may have finished",
                 fault=HostFault.UNREACHABLE,
-                host=host,
-                tried=[shown],
                 seen=str(gone) or "connection lost",
                 next_step="run the same command again, which skips finished steps",
             ) from None
         except NotStarted as ended:
             raise explain_blocked_login(self.access, shown, str(ended)) from None
         except Overflow:
-            raise HostError(
+            raise failure(
                 f"a command printed more than {longest // 2**20} MiB and was stopped",
                 fault=HostFault.COMMAND,
-                host=host,
-                tried=[shown],
             ) from None
         return self.checked(done, shown) if check else done
 

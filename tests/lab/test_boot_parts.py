@@ -22,7 +22,7 @@ import pytest
 from lab.machine.cloud_image import ensure_cloud_image
 from lab.spec import LabSpec
 from metalswarm.host.marker import read_marker
-from metalswarm.netboot.archive import BOOT_PROGRAM
+from metalswarm.netboot.boot_host import BOOT_PROGRAM
 from metalswarm.netboot.kexec import ram_system
 from metalswarm.netboot.server.image import DiskImage, read_image
 from metalswarm.netboot.server.machine import parse_machine

@@ -407,13 +407,13 @@ def test_what_an_interrupted_installation_left_is_finished(ctx: Context, ssh: Ss
 def test_a_service_is_started_restarted_and_removed(ctx: Context, ssh: Ssh) -> None:
     unit = "[Service]\nExecStart=/bin/sleep {}\n[Install]\nWantedBy=multi-user.target\n"
     deadline = ctx.run.deadline(30)
-    assert service.ensure_unit(ssh, "probe.service", unit.format(1000))
+    assert service.ensure_units(ssh, {"probe.service": unit.format(1000)})
     assert service.ensure_active(ssh, "probe.service", deadline=deadline)
     first = service.observe_unit(ssh, "probe.service")
     assert (first.up, first.enabled, first.stale) == (True, True, False)
-    assert not service.ensure_unit(ssh, "probe.service", unit.format(1000))
+    assert not service.ensure_units(ssh, {"probe.service": unit.format(1000)})
     assert not service.ensure_active(ssh, "probe.service", deadline=deadline)
-    assert service.ensure_unit(ssh, "probe.service", unit.format(1001))
+    assert service.ensure_units(ssh, {"probe.service": unit.format(1001)})
     assert service.ensure_active(ssh, "probe.service", deadline=deadline, restarted=True)
     assert service.observe_unit(ssh, "probe.service").main_pid not in (0, first.main_pid)
     assert service.remove_unit(ssh, "probe.service", deadline=deadline)
@@ -442,7 +442,7 @@ def test_only_a_unit_in_memory_needs_a_reload(ctx: Context, ssh: Ssh) -> None:
 
 def test_a_service_that_fails_shows_its_journal(ctx: Context, ssh: Ssh) -> None:
     unit = "[Service]\nExecStart=/bin/sh -c 'echo the cause itself; exit 4'\n"
-    service.ensure_unit(ssh, "probe.service", unit)
+    service.ensure_units(ssh, {"probe.service": unit})
     with pytest.raises(HostError, match="the cause itself") as caught:
         service.start(ssh, "probe.service", deadline=ctx.run.deadline(30))
     assert caught.value.fault is HostFault.NOT_READY

@@ -10,7 +10,7 @@ from metalswarm.features.https.files import PYTHON as HTTPS
 from metalswarm.features.notify.plan import PROGRAM as NOTIFY
 from metalswarm.features.schedules.plan import PROGRAM as SCHEDULES
 from metalswarm.host.python_program import PythonProgram
-from metalswarm.netboot.archive import BOOT_PROGRAM
+from metalswarm.netboot.boot_host import BOOT_PROGRAM
 from tests.host_python import HOST_PYTHON
 from tools.cache import ROOT
 

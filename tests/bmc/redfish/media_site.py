@@ -17,7 +17,7 @@ from lab.redfish.media import FIRST_DEVICE, MANAGER, SYSTEM, VirtualMedia
 from lab.redfish.resources import TARGETS, SystemSpec, documents
 from lab.redfish.responder import Responder
 from metalswarm.context import Context
-from metalswarm.machine import install, media, media_link, preflight
+from metalswarm.machine import install, media, preflight
 from metalswarm.machine.boot import arm_boot, power_first
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.netboot import boot_host
@@ -132,8 +132,7 @@ def boot_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Pat
         monkeypatch.setattr(module, "ensure_service", lambda *_: None)
     monkeypatch.setattr(service, "PORT", 0)
     with service._Server(folder, "127.0.0.1") as server:
-        for module in (media, media_link):
-            monkeypatch.setattr(module, "PORT", server.server_address[1])
+        monkeypatch.setattr(media, "PORT", server.server_address[1])
         threading.Thread(target=server.serve_forever, args=(0.01,)).start()
         yield folder
         server.shutdown()

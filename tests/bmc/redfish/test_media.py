@@ -11,7 +11,7 @@ from lab.redfish.resources import TARGETS
 from metalswarm.commands.doctor.examine import examine
 from metalswarm.commands.doctor.record import record_bmc
 from metalswarm.errors import BmcError, Cancelled, HostError, MetalError
-from metalswarm.machine import media, media_link, power, preflight
+from metalswarm.machine import media, power, preflight
 from metalswarm.machine.boot import disarm_boot
 from metalswarm.machine.install import await_install
 from metalswarm.machine.preflight import check_install
@@ -151,7 +151,7 @@ def test_a_host_that_would_not_reach_the_boot_service_is_refused_before_the_drai
         check_install(make_site(boot={"gateway": None}).ctx, "n1")
     site = make_site()
     site.ctx.ssh.uefi = True
-    monkeypatch.setattr(media_link, "PORT", 1)
+    monkeypatch.setattr(media, "PORT", 1)
     with pytest.raises(HostError, match="does not reach the boot service"):
         check_install(site.ctx, "n1")
 
@@ -160,7 +160,7 @@ def test_the_cd_takes_the_static_route_to_the_boot_service_and_all_cards_of_the_
     routes = [{"to": "10.5.0.0/16", "via": "10.0.0.253"}]
     site = make_site(pool={"network": {"nics": {"count": 2}, "bond": "lacp", "static_routes": routes}})
     fleet, spec = site.ctx.fleet, replace(site.spec, macs=("a", "b"))
-    link = media_link.plan_link(fleet.boot[0], spec, fleet.hosts["n1"].network, "10.5.0.2")
+    link = media.plan_link(fleet.boot[0], spec, fleet.hosts["n1"].network, "10.5.0.2")
     assert (link.gateway, link.members) == ("10.0.0.253", ("a", "b"))
 
 

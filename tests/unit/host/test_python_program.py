@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from metalswarm.host import python_program
-from metalswarm.host.python_program import PythonProgram, pack
+from metalswarm.host.python_program import PythonProgram, zip_texts
 from tests.host_python import HOST_PYTHON
 
 TOOL = """
@@ -66,4 +66,4 @@ def test_an_installed_program_learns_its_directory_and_keeps_its_bytecode(progra
 
 
 def test_the_same_texts_give_the_same_bytes_in_any_order():
-    assert pack({"a.py": "1", "b.py": "2"}) == pack({"b.py": "2", "a.py": "1"})
+    assert zip_texts({"a.py": "1", "b.py": "2"}) == zip_texts({"b.py": "2", "a.py": "1"})

@@ -13,7 +13,7 @@ from select import select
 
 import pytest
 
-from metalswarm.netboot.archive import BOOT_PROGRAM
+from metalswarm.netboot.boot_host import BOOT_PROGRAM
 from metalswarm.netboot.server.dhcp import DhcpRequest, Sender
 from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.sections.installation import BootSpec, Dhcp

@@ -19,8 +19,8 @@ import pytest
 
 from metalswarm.context import Context
 from metalswarm.netboot import armed, boot_host
-from metalswarm.netboot.archive import BOOT_PROGRAM
 from metalswarm.netboot.armed import _ARM
+from metalswarm.netboot.boot_host import BOOT_PROGRAM
 from metalswarm.netboot.server import service
 from metalswarm.netboot.server.answers import prove
 from metalswarm.netboot.server.dnsmasq import configuration, find_address, known_hosts
