@@ -3,23 +3,26 @@
 import json
 import sys
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
+from metalswarm.cli.arguments import StackName
 from metalswarm.cli.interrupt import begin_run
 from metalswarm.errors import Cancelled, InputError, MetalError
 from metalswarm.parallel import in_parallel
-
-if TYPE_CHECKING:
-    from metalswarm.bmc.password_journal import PasswordState
-    from metalswarm.context import Context
-    from metalswarm.settings.access import BmcAddress
-    from metalswarm.settings.spec import Fleet
-
+lazy from metalswarm.bmc.change_password import ensure_password
+lazy from metalswarm.bmc.password_journal import PasswordState, password_state
+lazy from metalswarm.context import Context
+lazy from metalswarm.project import stack as stacks
+lazy from metalswarm.project.pulumi_cli import project_folder
+lazy from metalswarm.settings.access import BmcAddress
+lazy from metalswarm.settings.spec import Fleet
+lazy from metalswarm.settings.validate import known_names, named_hosts, natural
+lazy from metalswarm.stored.data_directory import check_data
 
 app = typer.Typer(no_args_is_help=True, help="Manage the accounts of BMCs.")
 
@@ -42,16 +45,11 @@ def password(
         bool, typer.Option("--forget", help="Delete records of password changes, if the inventory is right.")
     ] = False,
     as_json: Annotated[bool, typer.Option("--json", help="With --status: one JSON document.")] = False,
-    stack: Annotated[str | None, typer.Option(help="Stack; default: the selected one.")] = None,
+    stack: StackName = None,
 ) -> None:
     """Set the password of another profile on BMCs, first on one and then on the others in parallel."""
-    from metalswarm.context import Context
-    from metalswarm.project.pulumi_cli import project_folder
-    from metalswarm.project.stack import open_stack
-    from metalswarm.stored.data_directory import check_data
-
     run = begin_run()
-    fleet, credentials = open_stack(stack)
+    fleet, credentials = stacks.open_stack(stack)
     if sum((to is not None, status, forget)) != 1:
         raise InputError(
             ["exactly one of --to PROFILE, --status and --forget is needed"],
@@ -63,15 +61,10 @@ def password(
         if forget:
             for address in addresses:
                 ctx.bmc_records.forget(address.host)
-        elif to is not None:
-            failed = _change_all(ctx, addresses, to, again)
-            _print(_password_states(ctx, addresses), as_json)
-            if failed:
-                raise typer.Exit(1)
-            return
+        failed = to is not None and _change_all(ctx, addresses, to, again)
         found = _password_states(ctx, addresses)
         _print(found, as_json)
-        if not all(one.settled for one in found):
+        if failed or (to is None and not all(one.settled for one in found)):
             raise typer.Exit(1)
 
 
@@ -82,8 +75,6 @@ def chosen(fleet: Fleet, hosts: Sequence[str], racks: Sequence[str], *, everythi
     :raises InputError: an unknown host or rack, a host without a BMC, or no selection.
     :raises MetalError: a named host is on hold or lost.
     """
-    from metalswarm.settings.validate import known_names, named_hosts, natural
-
     known = {**fleet.hosts, **fleet.unmanaged}
     named_hosts(fleet, hosts)
     known_names(
@@ -126,8 +117,6 @@ def _change_all(ctx: Context, addresses: Sequence[BmcAddress], wanted: str, agai
 
 
 def _change(ctx: Context, address: BmcAddress, wanted: str, again: bool) -> bool:
-    from metalswarm.bmc.change_password import ensure_password
-
     deadline = ctx.run.deadline(ctx.fleet.deadlines.power)
     try:
         changed = ensure_password(ctx.bmcs, ctx.credentials, address, wanted, deadline=deadline, again=again)
@@ -142,9 +131,6 @@ def _change(ctx: Context, address: BmcAddress, wanted: str, again: bool) -> bool
 
 
 def _password_states(ctx: Context, addresses: Sequence[BmcAddress]) -> list[PasswordState]:
-    from metalswarm.bmc.password_journal import password_state
-    from metalswarm.settings.validate import natural
-
     found = [password_state(address.host, address.credentials, ctx.bmc_records.read(address)) for address in addresses]
     return sorted(found, key=lambda one: natural(one.host))
 
@@ -163,9 +149,7 @@ def _print(found: Sequence[PasswordState], as_json: bool) -> None:
         ]
         sys.stdout.write(json.dumps(lines, indent=2) + "\n")
         return
-    table = Table(box=None, pad_edge=False, header_style="bold")
-    for column in ("host", "settings", "works", "to do"):
-        table.add_column(column)
+    table = Table("host", "settings", "works", "to do", box=None, pad_edge=False, header_style="bold")
     for one in found:
         style = "green" if one.settled else "yellow" if len(one.works) == 1 else "bold red"
         table.add_row(one.host, one.named, Text(" or ".join(one.works), style=style), one.todo)

@@ -6,14 +6,13 @@ import termios
 import tty
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
-if TYPE_CHECKING:
-    from metalswarm.bmc.ipmi.console import SerialConsole
-    from metalswarm.wait import Run
-
+from metalswarm.cli.arguments import Host, StackName, bmc_of
+from metalswarm.wait import Run
+lazy from metalswarm.bmc.ipmi.console import SerialConsole
 
 _ESCAPE = b"\x1d"  # Ctrl-], as in telnet
 _INTERRUPTED = 130
@@ -26,16 +25,14 @@ app = typer.Typer()
 
 @app.command()
 def console(
-    host: Annotated[str, typer.Argument(help="Host in the inventory.")],
+    host: Host,
     force: Annotated[bool, typer.Option("--force", help="Take over a console that somebody else has open.")] = False,
-    stack: Annotated[str | None, typer.Option(help="Stack; default: the selected one.")] = None,
+    stack: StackName = None,
 ) -> None:
     """Open the serial console of a server through its BMC (IPMI Serial over LAN).
 
     Ctrl-] closes it. All other keys, including Ctrl-C, go to the server.
     """
-    from metalswarm.cli.one_bmc import bmc_of
-
     with bmc_of(stack, host) as (ctx, address):
         deadline = ctx.run.deadline(ctx.fleet.deadlines.bmc)
         with ctx.bmcs.console(address, deadline=deadline, force=force) as opened, _raw_terminal() as raw:

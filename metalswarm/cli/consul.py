@@ -2,18 +2,23 @@
 
 import getpass
 import shlex
-import socket
 import sys
-from contextlib import closing
 from datetime import datetime, timedelta
 from typing import Annotated
 
 import typer
 
-from metalswarm.consul.secrets import USER_POLICY
+from metalswarm.cli.arguments import Cluster, StackName, context_of
+from metalswarm.consul.secrets import USER_POLICY, create_user_token
+lazy from metalswarm.cli.context import accepts_connections, write_private
+lazy from metalswarm.consul.connect import leader_api
+lazy from metalswarm.consul.spec import HTTPS_PORT, MemberSpec
+lazy from metalswarm.features.closed_ports.workstation import admit_workstation
+lazy from metalswarm.pki.authority import trusted
+lazy from metalswarm.project.pulumi_cli import project_folder
+lazy from metalswarm.settings.access import with_port
 
 _HOURS = 12
-_DIAL_SECONDS = 4.0
 # Longer than an election. A person waits for the answer.
 _LEADER_SECONDS = 30.0
 
@@ -22,24 +27,14 @@ app = typer.Typer()
 
 @app.command()
 def consul(
-    cluster: Annotated[str, typer.Argument(help="Name of the cluster in the configuration.")],
+    cluster: Cluster,
     policy: Annotated[str, typer.Option(help="Policy of the token; global-management gives all rights.")] = USER_POLICY,
-    stack: Annotated[str | None, typer.Option(help="Stack; default: the selected one.")] = None,
+    stack: StackName = None,
 ) -> None:
     """Print environment variables for Consul's command line, with a new token that ends after 12 hours.
 
     Use it as: eval "$(metalswarm consul CLUSTER)"
     """
-    from metalswarm.cli.arguments import context_of
-    from metalswarm.cli.context import write_private
-    from metalswarm.consul.connect import leader_api
-    from metalswarm.consul.secrets import create_user_token
-    from metalswarm.consul.spec import HTTPS_PORT, MemberSpec
-    from metalswarm.features.closed_ports.workstation import admit_workstation
-    from metalswarm.pki.authority import trusted
-    from metalswarm.project.pulumi_cli import project_folder
-    from metalswarm.settings.access import with_port
-
     with context_of(stack, cluster) as (ctx, id_):
         spec = MemberSpec.asking(ctx.fleet, id_)
         with leader_api(ctx, spec, deadline=ctx.run.deadline(min(_LEADER_SECONDS, ctx.fleet.deadlines.consul))) as api:
@@ -68,18 +63,10 @@ def consul(
     typer.echo(f"the token ends at {datetime.now() + timedelta(hours=_HOURS):%Y-%m-%d %H:%M}", err=True)
     if access.outer:
         typer.echo(f"first run `metalswarm ssh --forward {HTTPS_PORT} {server}` in another shell", err=True)
-    elif not _answers(address, HTTPS_PORT):
+    elif not accepts_connections(address, HTTPS_PORT):
         typer.echo(
             f"warning: {with_port(address, HTTPS_PORT)} does not answer this computer. To forward the port, run "
             f"`metalswarm ssh --forward {HTTPS_PORT} {server}` in another shell, and here "
             f"`export CONSUL_HTTP_ADDR=https://127.0.0.1:{HTTPS_PORT}`",
             err=True,
         )
-
-
-def _answers(address: str, port: int) -> bool:
-    try:
-        with closing(socket.create_connection((address, port), timeout=_DIAL_SECONDS)):
-            return True
-    except OSError:
-        return False

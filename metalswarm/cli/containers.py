@@ -8,8 +8,9 @@ from typing import Annotated
 
 import typer
 
-from metalswarm.cli.image import chosen_cluster
-from metalswarm.cli.ssh import begin_session, open_hosts, run_attached
+from metalswarm.cli.arguments import chosen_cluster
+from metalswarm.cli.interrupt import begin_session
+from metalswarm.cli.ssh import open_hosts, run_attached
 from metalswarm.commands.containers.execution import Execution
 from metalswarm.commands.containers.listing import Listing
 from metalswarm.context import Context
@@ -22,8 +23,6 @@ Service = Annotated[str, typer.Argument(help="Service, with or without the name 
 Services = Annotated[
     list[str] | None, typer.Argument(metavar="[SERVICE]...", help="Services or Docker stacks; default: all.")
 ]
-ClusterName = Annotated[str | None, typer.Option(help="Name of the cluster; default: the only one.")]
-StackName = Annotated[str | None, typer.Option(help="Stack; default: the selected one.")]
 Index = Annotated[int | None, typer.Option(min=1, help="Number of the replica, as `ps` shows it.")]
 Variables = Annotated[list[str] | None, typer.Option("--env", "-e", help="NAME=VALUE, or NAME of your shell.")]
 User = Annotated[str | None, typer.Option("--user", "-u", help="Run as this user.")]

@@ -16,21 +16,25 @@ from typing import Annotated, Any
 import httpx
 import typer
 
+from metalswarm.cli.arguments import StackName
+from metalswarm.cli.interrupt import begin_run
 from metalswarm.docker.config import tls_context
 from metalswarm.errors import InputError, MetalError
 from metalswarm.features.firewall.spec import PORTAINER_PORT
 from metalswarm.features.floating.spec import candidates
 from metalswarm.logs.logged_http import LoggedClient
+from metalswarm.parallel import in_parallel
 from metalswarm.paths import path_exists
 from metalswarm.pki.authority import Authority, trusted
 from metalswarm.pki.certificates import client_certificate
 from metalswarm.pki.expiry import EXPIRED, expiries_of, renewal
 from metalswarm.portainer.console import console_url
-from metalswarm.project.stack import named_cluster, open_stack
+from metalswarm.project.stack import Stack, named_cluster, open_context, open_stack
 from metalswarm.settings.access import with_port
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec
 from metalswarm.stackengine.spec import WEB_PAGE, WEB_PORT
+lazy from metalswarm.features.closed_ports.workstation import admit_workstation
 
 _DAYS = 365
 _ASK_SECONDS = 4.0
@@ -51,7 +55,7 @@ def context(
     ] = None,
     days: Annotated[int, typer.Option(min=1, max=3650, help="How long the client certificate is valid.")] = _DAYS,
     force: Annotated[bool, typer.Option("--force", help="Replace a context of another stack or program.")] = False,
-    stack: Annotated[str | None, typer.Option(help="Stack; default: the selected one.")] = None,
+    stack: StackName = None,
 ) -> None:
     """Create a Docker context with a client certificate for the cluster's floating address or a manager."""
     fleet, credentials = open_stack(stack)
@@ -96,7 +100,7 @@ def context(
     write_private(tls_folder, tls)
     write_private(meta_folder, {"meta.json": json.dumps(meta)})
     typer.echo(f"docker --context {name} node ls")
-    for line in other_access(fleet, spec, credentials, _accepts, stack=stack or ""):
+    for line in other_access(fleet, spec, credentials, accepts_connections, stack=stack or ""):
         typer.echo(line, err=True)
 
 
@@ -129,7 +133,7 @@ def other_access(
     return lines
 
 
-def _accepts(address: str, port: int) -> bool:
+def accepts_connections(address: str, port: int) -> bool:
     try:
         socket.create_connection((address, port), _ASK_SECONDS).close()
     except OSError:
@@ -184,11 +188,6 @@ def write_private(folder: Path, files: Mapping[str, str]) -> None:
 
 def _admit(fleet: Fleet, credentials: Credentials, cluster: ClusterSpec, stack: str | None) -> None:
     """Have the hosts with an API or a console admit this machine, if they drop its packets."""
-    from metalswarm.cli.interrupt import begin_run
-    from metalswarm.features.closed_ports.workstation import admit_workstation
-    from metalswarm.parallel import in_parallel
-    from metalswarm.project.stack import Stack, open_context
-
     ports = dict.fromkeys(cluster.container_managers, WEB_PORT) | dict.fromkeys(cluster.managers, cluster.swarm.port)
     if portainer := cluster.manager.portainer:
         ports.setdefault(portainer.host, PORTAINER_PORT)

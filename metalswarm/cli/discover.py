@@ -7,22 +7,28 @@ import sys
 from dataclasses import replace
 from ipaddress import IPv4Network, ip_network
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
 from metalswarm.cli.interrupt import begin_run
+from metalswarm.errors import InputError, SettingsError
 from metalswarm.paths import is_dir, is_file, path_exists
-
-if TYPE_CHECKING:
-    from metalswarm.commands.discover.match import Known
-    from metalswarm.commands.discover.scan import Discovery, ScanOptions
-    from metalswarm.commands.discover.write import Written
-    from metalswarm.settings.access import Jump
-    from metalswarm.settings.reading.inventory import Inventory
-    from metalswarm.settings.secrets.credentials import Credentials
-    from metalswarm.settings.sections.installation import BootSpec
-
+lazy from metalswarm.commands.discover import scan
+lazy from metalswarm.commands.discover.entries import Scheme, described
+lazy from metalswarm.commands.discover.inspect import inspect_machines
+lazy from metalswarm.commands.discover.match import Known, ScanOptions, Verdict
+lazy from metalswarm.commands.discover.scan import Discovery, known_hosts, parse_ranges
+lazy from metalswarm.commands.discover.write import Written, check_writable, is_moved, left, write_down
+lazy from metalswarm.project.stack import open_secrets
+lazy from metalswarm.settings.access import Jump
+lazy from metalswarm.settings.problems import Problems
+lazy from metalswarm.settings.reading.inventory import Inventory, read_inventory
+lazy from metalswarm.settings.secrets.credentials import Credentials
+lazy from metalswarm.settings.sections.installation import BootSpec, Dhcp
+lazy from metalswarm.settings.validate import known_names
+lazy from metalswarm.settings.writing.render import one_line
+lazy from metalswarm.ssh.pool import SshPool
 
 app = typer.Typer()
 
@@ -86,10 +92,6 @@ def discover(
     --write, has moved without --update, conflicts with the inventory, or refuses the login. Exit code 2: a range, an
     option or the configuration is invalid.
     """
-    from metalswarm.commands.discover.scan import ScanOptions
-    from metalswarm.commands.discover.write import left
-    from metalswarm.settings.writing.render import one_line
-
     spec = ScanOptions(
         credentials, port, redfish_port, float(rate), timeout, ca=ca, trust_shown=trust_shown, jump_name=jump
     )
@@ -113,9 +115,6 @@ def discover(
 
 def _boot_service(interface: str, subnet: str, profile: str) -> BootSpec | None:
     """Describe the boot service that `--boot` runs; None without it."""
-    from metalswarm.errors import InputError
-    from metalswarm.settings.sections.installation import BootSpec, Dhcp
-
     if subnet and not interface:
         raise InputError([f"--subnet = {subnet}: has no effect without --boot; allowed: both"])
     if interface and not profile:
@@ -138,13 +137,6 @@ def _discover(
     stack: str | None,
     service: BootSpec | None,
 ) -> tuple[Discovery, Written]:
-    from metalswarm.commands.discover.entries import Scheme
-    from metalswarm.commands.discover.scan import discover, parse_ranges
-    from metalswarm.commands.discover.write import write_down
-    from metalswarm.errors import InputError
-    from metalswarm.settings.validate import known_names
-    from metalswarm.ssh.pool import SshPool
-
     addresses = parse_ranges(ranges)
     if spec.ca is not None and not is_file(spec.ca):
         raise InputError([f"--ca = {spec.ca}: is not a file; allowed: a CA certificate in PEM"])
@@ -163,10 +155,8 @@ def _discover(
     run = begin_run()
     credentials = read_credentials(spec.profile, stack, spec.jump)
     with SshPool(credentials) as ssh:
-        found = discover(addresses, spec, known=known, credentials=credentials, run=run, ssh=lambda: ssh)
+        found = scan.discover(addresses, spec, known=known, credentials=credentials, run=run, ssh=lambda: ssh)
     if service:
-        from metalswarm.commands.discover.inspect import inspect_machines
-
         found = inspect_machines(found, service, spec.profile, credentials, run, spec.jump, str(spec.ca or ""))
     return found, write_down(
         found,
@@ -193,8 +183,6 @@ def own_addresses(network: str) -> tuple[str, ...]:
 
 def _check_files(write: Path | None, updated: list[Path]) -> None:
     """Check that the files are writable before the scan, which may take an hour."""
-    from metalswarm.commands.discover.write import check_writable
-
     if write is not None:
         check_writable(write, "--write")
     for file in updated:
@@ -203,16 +191,11 @@ def _check_files(write: Path | None, updated: list[Path]) -> None:
 
 
 def _known(files: list[Path]) -> tuple[Known, ...]:
-    from metalswarm.commands.discover.scan import known_hosts
-
     read = _inventory(files)
     return known_hosts(read.facts, read.files)
 
 
 def _inventory(files: list[Path]) -> Inventory:
-    from metalswarm.settings.problems import Problems
-    from metalswarm.settings.reading.inventory import read_inventory
-
     problems = Problems()
     read = read_inventory([str(file) for file in files], Path(), problems)
     problems.raise_if_any()
@@ -221,9 +204,6 @@ def _inventory(files: list[Path]) -> Inventory:
 
 def read_credentials(profile: str, stack: str | None, jump: Jump | None = None) -> Credentials:
     """Read the profile from the environment if possible, because a first inventory may exist before any stack."""
-    from metalswarm.errors import SettingsError
-    from metalswarm.project.stack import open_secrets
-    from metalswarm.settings.secrets.credentials import Credentials
 
     def unset(kind: str, name: str) -> str:
         variable = f"METALSWARM_{kind}_{name.upper().replace('-', '_')}"
@@ -242,11 +222,6 @@ def read_credentials(profile: str, stack: str | None, jump: Jump | None = None) 
 
 
 def _tell(found: Discovery, written: Written, write: Path | None) -> None:
-    from metalswarm.commands.discover.entries import described
-    from metalswarm.commands.discover.match import Verdict
-    from metalswarm.commands.discover.write import is_moved
-    from metalswarm.settings.writing.render import one_line
-
     for each in found.matches:
         place = each.found.place
         if place in written.refused:

@@ -3,15 +3,20 @@
 import json
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
+lazy from rich.console import Console
+lazy from rich.table import Table
+lazy from rich.text import Text
 
+from metalswarm.cli.arguments import StackName, open_named_stack
 from metalswarm.cli.interrupt import begin_run
-
-if TYPE_CHECKING:
-    from metalswarm.commands.doctor.report import Report
-
+lazy from metalswarm.cli.record import DirectAccess, save_recording
+lazy from metalswarm.commands.doctor.codes import check_codes
+lazy from metalswarm.commands.doctor.examine import examine
+lazy from metalswarm.commands.doctor.report import CHECKS, Report
+lazy from metalswarm.settings.validate import natural
 
 app = typer.Typer()
 
@@ -30,7 +35,7 @@ def doctor(
     hosts: Annotated[list[str] | None, typer.Argument(help="Hosts in the inventory; default: all in pools.")] = None,
     ignore: Annotated[list[str] | None, typer.Option(help="Code of a finding to ignore; repeatable.")] = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print one JSON document.")] = False,
-    stack: Annotated[str | None, typer.Option(help="Stack; default: the selected one.")] = None,
+    stack: StackName = None,
     record: Annotated[
         Path | None, typer.Option(metavar="FILE", help="Only save the answers of one BMC, for a bug report.")
     ] = None,
@@ -50,12 +55,11 @@ def doctor(
     Exit codes: 0 no findings or only warnings, 1 findings, 2 invalid arguments or settings.
     """
     if record:
-        from metalswarm.cli.record import DirectAccess, save_recording
-
         save_recording(record, hosts or [], DirectAccess(port, redfish_port, fingerprint), stack)
         return
-    _check_codes(ignore or [])
-    found = _examine(hosts or [], stack).ignoring(ignore or [])
+    check_codes(ignore or [])
+    with open_named_stack(stack, begin_run(tells=False)) as ctx:
+        found = examine(ctx, hosts or []).ignoring(ignore or [])
     if as_json:
         sys.stdout.write(json.dumps(found.to_dict(), indent=2) + "\n")
     else:
@@ -64,33 +68,10 @@ def doctor(
         raise typer.Exit(1)
 
 
-def _check_codes(codes: list[str]) -> None:
-    from metalswarm.commands.doctor.codes import check_codes
-
-    check_codes(codes)
-
-
-def _examine(hosts: list[str], stack: str | None) -> Report:
-    from metalswarm.commands.doctor.examine import examine
-    from metalswarm.project.stack import Stack, open_context, open_stack
-
-    run = begin_run(tells=False)
-    fleet, credentials = open_stack(stack)
-    with open_context(fleet, credentials, run, Stack(stack)) as ctx:
-        return examine(ctx, hosts)
-
-
 def _print(found: Report, stack: str | None) -> None:
-    from rich.console import Console
-    from rich.table import Table
-    from rich.text import Text
-
-    from metalswarm.commands.doctor.report import CHECKS
-    from metalswarm.settings.validate import natural
-
-    table = Table(box=None, pad_edge=False, header_style="bold")
-    for column in ("host", *CHECKS):
-        table.add_column(_LABELS.get(column, column))
+    table = Table(
+        "host", *(_LABELS.get(check, check) for check in CHECKS), box=None, pad_edge=False, header_style="bold"
+    )
     hosts = sorted(found.hosts.items(), key=lambda item: natural(item[0]))
     styles = {True: "green", False: "bold red", None: "dim"}
     for name, host in hosts:

@@ -6,6 +6,7 @@ from typing import Annotated
 import typer
 
 from metalswarm.cli import containers
+from metalswarm.cli.arguments import ClusterName, StackName
 from metalswarm.commands.containers.execution import Execution, read_variables
 
 app = typer.Typer()
@@ -23,8 +24,8 @@ def exec_(
     privileged: Annotated[bool, typer.Option("--privileged", help="Give it all capabilities.")] = False,
     user: containers.User = None,
     workdir: containers.Workdir = None,
-    cluster: containers.ClusterName = None,
-    stack: containers.StackName = None,
+    cluster: ClusterName = None,
+    stack: StackName = None,
     habit: containers.Habit = False,
 ) -> None:
     """Run a command in a running container of a service.

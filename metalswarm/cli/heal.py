@@ -10,6 +10,7 @@ from typing import Annotated
 
 import typer
 
+from metalswarm.cli.arguments import StackName
 from metalswarm.cli.status import observe_stack
 from metalswarm.commands.proposals.heal import Proposal, heal, next_step_after
 from metalswarm.commands.review.markdown import plain
@@ -39,7 +40,7 @@ def heal_command(
             "--powered-off", help="You have made sure that the named hosts are off; for hosts whose BMC cannot tell."
         ),
     ] = False,
-    stack: Annotated[str | None, typer.Option(help="Stack; default: the selected one.")] = None,
+    stack: StackName = None,
 ) -> None:
     """Replace dead hosts by free servers, and enlarge pools that are too small for their services.
 

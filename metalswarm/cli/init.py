@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import Annotated, Any
 
 import typer
 
@@ -20,21 +20,20 @@ from metalswarm.project import server_list
 from metalswarm.project.ci_files import ci_files, repository_steps
 from metalswarm.project.encrypted_settings import decrypt_settings
 from metalswarm.project.new_project import PROGRAM_SECRETS, missing_parts, program_edits
-from metalswarm.project.pulumi_cli import find_project, project_name, pulumi_path
+from metalswarm.project.pulumi_cli import find_project, project_name, pulumi_path, read_pulumi_file
 from metalswarm.settings.load import fleet_of, load_fleet, load_stack_file
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.reading.inventory import read_inventory
-from metalswarm.settings.reading.yaml_files import read_yaml
 from metalswarm.settings.secrets.credentials import secret_names, setup_commands
 from metalswarm.settings.spec import Fleet, HostSpec
 from metalswarm.settings.validate import natural
 from metalswarm.settings.values.fields import is_name
 from metalswarm.settings.writing.initial import Fitness, first_fleet
 from metalswarm.settings.writing.render import settings_text
-
-if TYPE_CHECKING:
-    from metalswarm.project.setup.ssh import Key
-
+lazy from metalswarm.project.setup.new_seed import replace_copied_seeds
+lazy from metalswarm.project.setup.ssh import Key, name_hosts
+lazy from metalswarm.project.setup.steps import set_up
+lazy from metalswarm.project.stack import Stack
 
 app = typer.Typer()
 
@@ -181,9 +180,6 @@ def init(
 
 
 def _replace_seeds(request: _Request) -> None:
-    from metalswarm.project.setup.new_seed import replace_copied_seeds
-    from metalswarm.project.stack import Stack
-
     if request.describes_hosts or request.login or request.ci or request.setup:
         raise InputError(
             ["--new-seed: only replaces the seed of an existing stack; allowed: no other option than --stack"],
@@ -194,7 +190,8 @@ def _replace_seeds(request: _Request) -> None:
 
 
 def _choose_task(request: _Request) -> None:
-    repeats_setup = request.setup and _has_settings(request.stack_file)
+    file = request.stack_file
+    repeats_setup = request.setup and fleet_of(read_pulumi_file(file, file.name).get("config")) is not None
     only_list = None if request.entries or request.inventory else request.source
     if only_list and request.login:
         inventories = request.existing_inventories()
@@ -237,8 +234,6 @@ def _create_stack(request: _Request) -> None:
     else:
         refuse_existing(*texts, stack_file, request.inventory_file)
         if request.setup and entries:
-            from metalswarm.project.setup.ssh import name_hosts
-
             entries, key = name_hosts(entries)
         settings = _with_new_inventory(request, request.source or entries)
     protection = _describe_protection(settings.fleet)
@@ -345,30 +340,17 @@ def _with_new_inventory(request: _Request, hosts: Path | list[str]) -> _FirstSet
     return _FirstSettings(document, fleet, {file: text}, logins, remarks)
 
 
-def _stack_of(stack_file: Path) -> str:
-    return stack_file.stem.removeprefix("Pulumi.")
-
-
-def _has_settings(stack_file: Path) -> bool:
-    problems = Problems()
-    content = read_yaml(stack_file, stack_file.name, problems) if path_exists(stack_file) else None
-    problems.raise_if_any()
-    return fleet_of((content or {}).get("config")) is not None
-
-
-def _load(stack_file: Path) -> tuple[list[str], Fleet | None]:
+def _load(request: _Request) -> tuple[list[str], Fleet | None]:
     """Return the inventory files and the settings of a stack; neither if its program has the hosts."""
-    root = stack_file.parent
+    root, stack_file = request.root, request.stack_file
     if not (files := server_list.inventories_of(stack_file, root)):
         return [], None
-    owner = f"{project_name(root)}/{_stack_of(stack_file)}"
+    owner = f"{project_name(root)}/{request.stack}"
 
     @cache
     def running() -> set[str]:
-        from metalswarm.project.stack import Stack
-
         try:
-            return Stack(_stack_of(stack_file), root).unencrypted()
+            return Stack(request.stack, root).unencrypted()
         except SettingsError:  # this command may be about to create the stack
             return set()
 
@@ -379,7 +361,7 @@ def _check_same(request: _Request) -> None:
     """Refuse arguments that a second run would ignore, because it keeps the settings."""
     root, stack_file, cluster = request.root, request.stack_file, request.cluster
     hosts = request.source or request.entries
-    files, fleet = _load(stack_file)
+    files, fleet = _load(request)
     lacks = {
         "these hosts": hosts and not (files and server_list.has_servers(hosts, files, root, request.reading)),
         "this inventory": {os.path.relpath(file, root) for file in request.inventory} - set(files),
@@ -388,15 +370,12 @@ def _check_same(request: _Request) -> None:
     if problems := [f"{stack_file}: exists already, but not with {what}" for what, found in lacks.items() if found]:
         raise InputError(
             problems,
-            next_step=f"edit it and its inventory, then run `metalswarm init --setup --stack {_stack_of(stack_file)}`",
+            next_step=f"edit it and its inventory, then run `metalswarm init --setup --stack {request.stack}`",
         )
 
 
 def _set_up(request: _Request, commands: list[str], key: Key | None) -> None:
-    from metalswarm.project.setup.steps import set_up
-    from metalswarm.project.stack import Stack
-
-    root, (files, fleet) = request.root.resolve(), _load(request.stack_file)
+    root, (files, fleet) = request.root.resolve(), _load(request)
     logins = server_list.logins_of(request.source, files, root, request.reading) if request.source else {}
     set_up(Stack(request.qualified_stack, root), fleet, commands, key, logins, files)
 
@@ -426,9 +405,7 @@ def _settings(
     problems = Problems()
     hosts = read_inventory(inventory, root, problems).facts.values()
     if problems.lines:
-        from metalswarm.project.server_list import refuse_lists
-
-        refuse_lists([root / file for file in inventory])
+        server_list.refuse_lists([root / file for file in inventory])
     problems.raise_if_any()
     if not hosts:
         raise InputError([f"--inventory = {', '.join(inventory)}: contains no hosts; allowed: a file with hosts"])

@@ -1,21 +1,21 @@
 """`metalswarm known_hosts` prints the SSH host keys that a stack has pinned, for OpenSSH's file of that name."""
 
 import sys
-from typing import Annotated
 
 import typer
+
+from metalswarm.cli.arguments import StackName
+lazy from metalswarm.project import stack as stacks
 
 app = typer.Typer(help="Print the hosts' SSH keys for ~/.ssh/known_hosts.")
 
 
 @app.callback(invoke_without_command=True)
-def known_hosts(stack: Annotated[str | None, typer.Option(help="Stack; default: the selected one.")] = None) -> None:
+def known_hosts(stack: StackName = None) -> None:
     """Print one line for each host that the last update has reached."""
-    from metalswarm.project.stack import Stack, open_stack
-
-    found = Stack(stack)
+    found = stacks.Stack(stack)
     state = found.state()
-    fleet, _ = open_stack(found.name)
+    fleet, _ = stacks.open_stack(found.name)
     for host, key in state.host_keys.items():
         if facts := fleet.facts(host):
             access = facts.access

@@ -6,6 +6,7 @@ from typing import Annotated
 import typer
 
 from metalswarm.cli import containers
+from metalswarm.cli.arguments import ClusterName, StackName
 from metalswarm.cli.ssh import run_attached
 from metalswarm.commands.containers.logs import LogLine, follow_command, read_logs
 from metalswarm.errors import ClusterError
@@ -27,8 +28,8 @@ def logs(
     tail: Annotated[str, typer.Option("--tail", "-n", help="Number of lines from the end of each log.")] = "all",
     timestamps: Annotated[bool, typer.Option("--timestamps", "-t", help="Show the time of each line.")] = False,
     until: Annotated[str | None, typer.Option(help="Up to this time.")] = None,
-    cluster: containers.ClusterName = None,
-    stack: containers.StackName = None,
+    cluster: ClusterName = None,
+    stack: StackName = None,
     no_color: Annotated[bool, typer.Option("--no-color", hidden=True)] = False,
 ) -> None:
     """Print the output of services, including crashed and replaced containers.

@@ -10,11 +10,11 @@ from typing import Annotated, Any
 
 import typer
 
+from metalswarm.cli.arguments import StackName
 from metalswarm.commands.review.approval import LABEL, Loss, Verdict, deployed_commits
-from metalswarm.commands.review.comment import StackComment
 from metalswarm.commands.review.events import Preview, read_preview, without
 from metalswarm.commands.review.markdown import render, shorten
-from metalswarm.commands.review.pull_request import Repository
+from metalswarm.commands.review.pull_request import Repository, StackComment
 from metalswarm.errors import InputError, MetalError, SettingsError
 from metalswarm.paths import path_exists
 from metalswarm.project.git import git, worktree
@@ -53,7 +53,7 @@ def plan(
     summary: Annotated[
         Path | None, typer.Option(envvar="GITHUB_STEP_SUMMARY", help="Append the whole plan to this file.")
     ] = None,
-    stack: Annotated[str | None, typer.Option(help="Stack; default: the selected one.")] = None,
+    stack: StackName = None,
 ) -> None:
     """Preview an update. Exit code 1 means that it is refused, or erases disks without approval."""
     folder = project_folder()

@@ -1,17 +1,19 @@
 """`metalswarm power HOST ACTION` reads or switches the power of one server, or lights its identify LED."""
 
 from enum import StrEnum
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
+from metalswarm.cli.arguments import Host, StackName, Yes, bmc_of
+from metalswarm.cli.interrupt import confirm
 from metalswarm.errors import InputError, PlanRefused, SettingsError
+lazy from metalswarm.commands.power.guard import find_objection, find_outages
+lazy from metalswarm.context import Context
+lazy from metalswarm.machine.power import power_off_seconds, switch_off, switch_on
+lazy from metalswarm.project import stack as stacks
+lazy from metalswarm.settings.access import BmcAddress
 lazy from metalswarm.stored.state import State
-
-if TYPE_CHECKING:
-    from metalswarm.context import Context
-    from metalswarm.settings.access import BmcAddress
-
 
 app = typer.Typer()
 
@@ -34,23 +36,19 @@ _HARD_QUESTION = "Cut the power of {host} without a shutdown?"
 
 @app.command()
 def power(
-    host: Annotated[str, typer.Argument(help="Host in the inventory.")],
+    host: Host,
     action: Annotated[Action, typer.Argument(metavar="action", help="status, on, off, cycle or identify.")],
-    yes: Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")] = False,
+    yes: Yes = False,
     force: Annotated[bool, typer.Option("--force", help="Skip the checks of owner, quorum and boot device.")] = False,
     hard: Annotated[bool, typer.Option("--hard", help="With off: cut the power at once, for a hung host.")] = False,
     clear: Annotated[bool, typer.Option("--clear", help="With identify: turn the LED off.")] = False,
-    stack: Annotated[str | None, typer.Option(help="Stack; default: the selected one.")] = None,
+    stack: StackName = None,
 ) -> None:
     """Read or switch the power of one server through its BMC, or light its identify LED.
 
     This is for emergencies: the host is not drained. The command asks first, and refuses to break a quorum or to switch
     the server of another stack.
     """
-    from metalswarm.cli.one_bmc import bmc_of
-    from metalswarm.cli.question import confirm
-    from metalswarm.commands.power.guard import find_outages
-
     for option, given, needed in (("--hard", hard, Action.OFF), ("--clear", clear, Action.IDENTIFY)):
         if given and action is not needed:
             raise InputError([f"{option}: has no effect with {action}; allowed: with {needed}"])
@@ -77,18 +75,14 @@ def power(
 
 
 def _read_state(ctx: Context, stack: str | None) -> State:
-    from metalswarm.project.stack import Stack
-
     try:
-        return Stack(stack).state()
+        return stacks.Stack(stack).state()
     except SettingsError as error:
         ctx.run.progress(f"the stack's state cannot be read: {error.problems[0]}")
         return State()
 
 
 def _refuse_harm(ctx: Context, address: BmcAddress, action: Action, state: State, *, hard: bool) -> None:
-    from metalswarm.commands.power.guard import find_objection
-
     stops, starts = action is not Action.ON, action is not Action.OFF
     if objection := find_objection(ctx, address, state, stops=stops, starts=starts):
         forced = f"metalswarm power {address.host} {action}{' --hard' if hard else ''} --force"
@@ -100,8 +94,6 @@ def _refuse_harm(ctx: Context, address: BmcAddress, action: Action, state: State
 
 
 def _switch(ctx: Context, address: BmcAddress, action: Action, *, hard: bool) -> None:
-    from metalswarm.machine.power import power_off_seconds, switch_off, switch_on
-
     host, limits = address.host, ctx.fleet.deadlines
     soft = action is Action.OFF and not hard
     ctx.run.pause(0, host=host)

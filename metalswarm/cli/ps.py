@@ -7,6 +7,7 @@ from typing import Annotated, Literal
 import typer
 
 from metalswarm.cli import containers
+from metalswarm.cli.arguments import ClusterName, StackName
 from metalswarm.commands.containers.listing import Container
 from metalswarm.commands.containers.usage import Usage, read_usage
 
@@ -26,8 +27,8 @@ def ps(
     quiet: Annotated[bool, typer.Option("--quiet", "-q", help="Print only container IDs.")] = False,
     services: Annotated[bool, typer.Option("--services", help="Print only the names of services.")] = False,
     status: Annotated[Literal["running", "exited"] | None, typer.Option(help="Only such containers.")] = None,
-    cluster: containers.ClusterName = None,
-    stack: containers.StackName = None,
+    cluster: ClusterName = None,
+    stack: StackName = None,
 ) -> None:
     """List the containers of services, with host, image, restarts, CPU and memory."""
     with containers.open_swarm(stack, cluster) as swarm:

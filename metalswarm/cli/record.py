@@ -3,7 +3,6 @@
 import json
 import re
 from dataclasses import dataclass
-from ipaddress import ip_address
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +19,7 @@ from metalswarm.local.local_files import write_file
 from metalswarm.paths import path_exists
 from metalswarm.project.stack import Stack, open_context, open_stack
 from metalswarm.settings.access import BmcAddress, BmcProtocol
+from metalswarm.settings.checking.networks import parse_address
 from metalswarm.settings.sections.limits import Deadlines
 from metalswarm.settings.validate import named_hosts
 from metalswarm.settings.values.fields import Fingerprint, is_name
@@ -38,14 +38,14 @@ class DirectAccess:
 
 def save_recording(file: Path, targets: list[str], direct: DirectAccess, stack: str | None) -> None:
     """Record the BMC at an IP address, or that of a host in the stack's inventory."""
-    if len(targets) != 1 or not (_is_address(targets[0]) or is_name(targets[0])):
+    if len(targets) != 1 or not (parse_address(targets[0]) or is_name(targets[0])):
         allowed = "one BMC's IP address or one host of the inventory, as in `--record bmc.json 10.9.1.11`"
         raise InputError([f"--record = {file}: is followed by {' '.join(targets) or 'no BMC'}; allowed: {allowed}"])
     check_writable(file, "--record")
     if path_exists(file) and file.stat().st_size and ORIGIN.encode() not in file.read_bytes():
         raise InputError([f"--record = {file}: would be overwritten; allowed: a new file, or an earlier recording"])
     (target,) = targets
-    recording = _of_address(target, direct, stack) if _is_address(target) else _of_host(target, stack)
+    recording = _of_address(target, direct, stack) if parse_address(target) else _of_host(target, stack)
     write_file(file, json.dumps(recording, indent=2) + "\n")
     if "resources" in recording:
         read, refused = len(recording["resources"]), len(recording["refused"])
@@ -53,14 +53,6 @@ def save_recording(file: Path, targets: list[str], direct: DirectAccess, stack: 
         typer.echo(f"Recorded {read} Redfish resources, and the BMC's errors for {refused} others{unread}.")
     typer.echo(f"Wrote {file}, without credentials, serial numbers and addresses. Read it before you publish it.")
     typer.echo('Attach it to a "Hardware report" in the project\'s issues, with the failing command and its output.')
-
-
-def _is_address(text: str) -> bool:
-    try:
-        ip_address(text)
-    except ValueError:
-        return False
-    return True
 
 
 def _of_host(name: str, stack: str | None) -> dict[str, Any]:

@@ -4,31 +4,31 @@ from typing import Annotated
 
 import typer
 
+from metalswarm.cli.arguments import Cluster, StackName, Yes, ask_unlock_key, context_of
+from metalswarm.errors import PlanRefused
+lazy from metalswarm.advice import naming_stack
+lazy from metalswarm.cluster.verdict import Refuse
+lazy from metalswarm.commands.cluster_backup.plan import decide_recovery, edits_after
+lazy from metalswarm.commands.cluster_backup.recover import observe_recovery
+lazy from metalswarm.commands.cluster_backup.recover import recover as carry_out
+lazy from metalswarm.settings.validate import named_hosts
+
 app = typer.Typer()
 
 
 @app.command()
 def recover(
-    cluster: Annotated[str, typer.Argument(help="Name of the cluster in the configuration.")],
+    cluster: Cluster,
     dead: Annotated[
         list[str] | None, typer.Option(help="A host that is off for good, if its BMC cannot confirm it; repeatable.")
     ] = None,
     manager: Annotated[
         str | None, typer.Option(help="The manager to keep; default: the one with the latest raft log.")
     ] = None,
-    yes: Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")] = False,
-    stack: Annotated[str | None, typer.Option(help="Stack; default: the selected one.")] = None,
+    yes: Yes = False,
+    stack: StackName = None,
 ) -> None:
     """Restore a cluster that has lost its quorum, from the remaining managers and Consul servers."""
-    from metalswarm.advice import naming_stack
-    from metalswarm.cli.arguments import ask_unlock_key, context_of
-    from metalswarm.cluster.verdict import Refuse
-    from metalswarm.commands.cluster_backup.plan import decide_recovery, edits_after
-    from metalswarm.commands.cluster_backup.recover import observe_recovery
-    from metalswarm.commands.cluster_backup.recover import recover as carry_out
-    from metalswarm.errors import PlanRefused
-    from metalswarm.settings.validate import named_hosts
-
     with context_of(stack, cluster, writes=True) as (ctx, id_):
         named_hosts(ctx.fleet, dead or (), "--dead")
         named_hosts(ctx.fleet, [manager] if manager else (), "--manager")

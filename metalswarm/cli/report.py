@@ -7,10 +7,15 @@ from typing import Annotated
 
 import typer
 
+from metalswarm.cli.arguments import StackName
 from metalswarm.cli.status import observe_stack
 from metalswarm.errors import InputError
 from metalswarm.local.local_files import write_file
 from metalswarm.paths import is_dir
+lazy from metalswarm.commands.report.facts import page_of
+lazy from metalswarm.commands.report.page import render_page
+lazy from metalswarm.project.pulumi_cli import project_folder
+lazy from metalswarm.stored.update_logs import read_logs
 
 app = typer.Typer()
 
@@ -23,17 +28,12 @@ def report(
             "--output", "-o", dir_okay=False, help="File to write; default: STACK.html, in CI below the data directory."
         ),
     ] = None,
-    stack: Annotated[str | None, typer.Option(help="Stack; default: the selected one.")] = None,
+    stack: StackName = None,
 ) -> None:
     """Write an HTML file with racks, clusters, services and the last update. It opens in any browser, also offline.
 
     The command asks what `metalswarm status` asks, and changes nothing on the hosts.
     """
-    from metalswarm.commands.report.facts import page_of
-    from metalswarm.commands.report.page import render_page
-    from metalswarm.project.pulumi_cli import project_folder
-    from metalswarm.stored.update_logs import read_logs
-
     if output and not is_dir(output.parent):
         raise InputError(
             [f"--output = {output}: {output.parent} is not a directory; allowed: a file in an existing directory"]

@@ -5,7 +5,14 @@ from typing import Annotated
 
 import typer
 
+from metalswarm.cli.arguments import Cluster, StackName, Yes, ask_unlock_key, context_of
 from metalswarm.local.manual import manual
+lazy from metalswarm.commands.cluster_backup.backup import backup_folder
+lazy from metalswarm.commands.cluster_backup.restore import Backup, newest_backups, plan_restore
+lazy from metalswarm.commands.cluster_backup.restore import restore as carry_out
+lazy from metalswarm.commands.cluster_backup.scheduled import fetch_scheduled
+lazy from metalswarm.project.pulumi_cli import project_folder
+lazy from metalswarm.stored.host_records import HostRecords
 
 app = typer.Typer()
 
@@ -15,21 +22,13 @@ _HELP = "Replace the cluster's Consul data and its swarm by backups. Read `All m
 
 @app.command(help=_HELP.format(page=manual("failures/lost-cluster.md")))
 def restore(
-    cluster: Annotated[str, typer.Argument(help="Name of the cluster in the configuration.")],
+    cluster: Cluster,
     file: Annotated[
         Path | None, typer.Argument(help="A file from `metalswarm backup`; default: the newest of both kinds.")
     ] = None,
-    yes: Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")] = False,
-    stack: Annotated[str | None, typer.Option(help="Stack; default: the selected one.")] = None,
+    yes: Yes = False,
+    stack: StackName = None,
 ) -> None:
-    from metalswarm.cli.arguments import ask_unlock_key, context_of
-    from metalswarm.commands.cluster_backup.backup import backup_folder
-    from metalswarm.commands.cluster_backup.restore import Backup, newest_backups, plan_restore
-    from metalswarm.commands.cluster_backup.restore import restore as carry_out
-    from metalswarm.commands.cluster_backup.scheduled import fetch_scheduled
-    from metalswarm.project.pulumi_cli import project_folder
-    from metalswarm.stored.host_records import HostRecords
-
     with context_of(stack, cluster, writes=True) as (ctx, id_):
         root, fleet = project_folder(), ctx.fleet
         folder, records = backup_folder(fleet, id_, root), HostRecords(fleet.data(root).records)

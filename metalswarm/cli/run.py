@@ -6,6 +6,7 @@ from typing import Annotated, Any
 import typer
 
 from metalswarm.cli import containers
+from metalswarm.cli.arguments import ClusterName, StackName
 from metalswarm.commands.containers.execution import read_variables
 from metalswarm.commands.containers.one_off import one_off
 from metalswarm.commands.containers.one_off_plan import Port, Request
@@ -52,8 +53,8 @@ def run(
     write_volumes: Annotated[
         bool, typer.Option("--write-volumes", help="Let it write to the service's volumes and bind mounts.")
     ] = False,
-    cluster: containers.ClusterName = None,
-    stack: containers.StackName = None,
+    cluster: ClusterName = None,
+    stack: StackName = None,
     habit: containers.Habit = False,
     always: Annotated[bool, typer.Option("--rm", "--no-deps", hidden=True)] = False,
     detach: Annotated[bool, _DETACH] = False,

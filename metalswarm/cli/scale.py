@@ -6,6 +6,7 @@ from typing import Annotated
 import typer
 from pydantic_core import PydanticCustomError
 
+from metalswarm.cli.arguments import StackName
 from metalswarm.cli.interrupt import begin_run
 from metalswarm.cluster.preview import names_in_short, sentence
 from metalswarm.commands.proposals.draft import Draft
@@ -14,6 +15,10 @@ from metalswarm.errors import InputError, SettingsError
 from metalswarm.project.settings_edit import StackSettings, print_difference
 from metalswarm.settings.validate import natural
 from metalswarm.settings.values.fields import size_of
+lazy from metalswarm.cluster.verdict import Check
+lazy from metalswarm.commands.status.hardware import PATIENT_SECONDS, read_health
+lazy from metalswarm.commands.status.report import UNKNOWN, unknown_health
+lazy from metalswarm.project import stack as stacks
 
 app = typer.Typer()
 
@@ -24,7 +29,7 @@ def scale(
     size: Annotated[str, typer.Argument(help="Number of its hosts, as in 8, or a difference, as in +1 and -2.")],
     cpus: Annotated[int, typer.Option(min=0, help="Least number of processors of a new host.")] = 0,
     memory: Annotated[str, typer.Option(help="Least memory of a new host, as in 64GiB.")] = "",
-    stack: Annotated[str | None, typer.Option(help="Stack; default: the selected one.")] = None,
+    stack: StackName = None,
 ) -> None:
     """Change the number of hosts of a pool in the configuration. `pulumi up` then carries it out.
 
@@ -71,17 +76,12 @@ def _difference(size: str, now: int) -> int:
 
 def _read_hardware(draft: Draft, names: list[str], stack: str | None) -> None:
     """Ask the BMCs of free servers for their health, and report those that cannot be asked."""
-    from metalswarm.cluster.verdict import Check
-    from metalswarm.commands.status.hardware import PATIENT_SECONDS, read_health
-    from metalswarm.commands.status.report import UNKNOWN, unknown_health
-    from metalswarm.project.stack import Stack, open_context, open_stack
-
     hosts = {name: draft.fleet.hosts[name] for name in names if draft.fleet.hosts[name].bmc}
     if not hosts:
         return
     try:
-        fleet, credentials = open_stack(stack)
-        with open_context(fleet, credentials, begin_run(), Stack(stack)) as ctx:
+        fleet, credentials = stacks.open_stack(stack)
+        with stacks.open_context(fleet, credentials, begin_run(), stacks.Stack(stack)) as ctx:
             found = read_health(ctx, hosts, PATIENT_SECONDS)
     except SettingsError as error:  # the edit itself needs no secrets
         found = dict.fromkeys(hosts, Check(UNKNOWN, None, error.problems[0]))

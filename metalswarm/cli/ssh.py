@@ -1,24 +1,26 @@
 """`metalswarm ssh HOST [COMMAND]` opens a shell on a host, or runs a command there as root."""
 
 import os
-import signal
 import subprocess
 import sys
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
-from metalswarm.cli.interrupt import begin_run
+from metalswarm.cli.arguments import Host, StackName
+from metalswarm.cli.interrupt import begin_session
 from metalswarm.errors import SettingsError
-
-if TYPE_CHECKING:
-    from metalswarm.context import Context
-    from metalswarm.settings.secrets.credentials import Credentials
-    from metalswarm.settings.spec import Fleet
-    from metalswarm.ssh.session import Ssh
-    from metalswarm.wait import Run
-
+from metalswarm.wait import Run
+lazy from metalswarm.context import Context
+lazy from metalswarm.host.connection import connect
+lazy from metalswarm.project import stack as stacks
+lazy from metalswarm.settings.access import with_port
+lazy from metalswarm.settings.secrets.credentials import Credentials
+lazy from metalswarm.settings.spec import Fleet
+lazy from metalswarm.settings.validate import known_names
+lazy from metalswarm.ssh.openssh import openssh
+lazy from metalswarm.ssh.session import Ssh
 
 _INTERRUPTED = 130
 _POLL_SECONDS = 0.1
@@ -30,9 +32,9 @@ app = typer.Typer()
 
 @app.command(context_settings={"allow_interspersed_args": False})
 def ssh(
-    host: Annotated[str, typer.Argument(help="Host in the inventory.")],
+    host: Host,
     command: Annotated[list[str] | None, typer.Argument(help="Shell command; default: a login shell.")] = None,
-    stack: Annotated[str | None, typer.Option(help="Stack; default: the selected one.")] = None,
+    stack: StackName = None,
     forward: Annotated[
         int | None, typer.Option(min=1, max=65535, help="Forward this port to the same port of the host, until Ctrl-C.")
     ] = None,
@@ -42,19 +44,13 @@ def ssh(
 
     OpenSSH connects with the stack's user, key, jump host and pinned host key. It exits with the command's code.
     """
-    from metalswarm.host.connection import connect
-    from metalswarm.project.stack import Stack, open_context
-    from metalswarm.settings.access import with_port
-    from metalswarm.settings.validate import known_names
-    from metalswarm.ssh.openssh import openssh
-
     words = command or []
     if words and words[0].startswith("-"):
         raise typer.BadParameter(f"options come before the host: metalswarm ssh {words[0]} ... {host}")
     run = begin_session()
     fleet, credentials = open_hosts(stack)
     (name,) = known_names("HOST", [host], {**fleet.hosts, **fleet.unmanaged}, "host in the inventory")
-    with open_context(fleet, credentials, run, Stack(stack)) as ctx:
+    with stacks.open_context(fleet, credentials, run, stacks.Stack(stack)) as ctx:
         session = connect(ctx, name, min(_CONNECT_SECONDS, fleet.deadlines.ssh))
         if words and not forward:
             raise typer.Exit(run_attached(ctx, session, " ".join(words), ["-tt"] if tty else []))
@@ -69,21 +65,11 @@ def ssh(
     raise typer.Exit(code)
 
 
-def begin_session() -> Run:
-    """Start a run that also cleans up after `kill` and a closed terminal."""
-    run = begin_run()
-    for number in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, signal.getsignal(signal.SIGINT))
-    return run
-
-
 def run_attached(ctx: Context, session: Ssh, command: str, options: Sequence[str]) -> int:
     """Run a shell command as root on a host, with this process's streams. Return its exit code.
 
     :param options: of OpenSSH.
     """
-    from metalswarm.ssh.openssh import openssh
-
     with openssh(session.access, ctx.credentials, session.host_key) as client:
         # OpenSSH does not tell why a login shell ended before it ran the command.
         session.run(["true"])
@@ -111,21 +97,18 @@ def open_hosts(stack: str | None) -> tuple[Fleet, Credentials]:
 
     :raises SettingsError: the files are invalid, and there is no update or no access to the state.
     """
-    from metalswarm.project.stack import Stack, open_secrets, open_stack
-    from metalswarm.settings.secrets.credentials import Credentials
-
     try:
-        return open_stack(stack)
+        return stacks.open_stack(stack)
     except SettingsError as error:
         try:
-            state = Stack(stack).state()
+            state = stacks.Stack(stack).state()
         except SettingsError:
             raise error from None
         fleet = state.fleet
         if fleet is None:
             raise
         try:
-            credentials = open_secrets(stack)
+            credentials = stacks.open_secrets(stack)
         except SettingsError:
             # Without the stack file, only the environment can have the key.
             if not any(name.startswith("METALSWARM_SSH_") for name in os.environ):

@@ -5,13 +5,14 @@ import sys
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
+from metalswarm.cli.arguments import StackName
 from metalswarm.cli.interrupt import begin_run
 from metalswarm.cluster.verdict import Check
 from metalswarm.commands.status.findings import LABELS, LAYERS, NOT_ASKED
@@ -22,10 +23,17 @@ from metalswarm.local.local_files import is_locked
 from metalswarm.model.finding import Cure
 from metalswarm.settings.validate import known_names, natural
 from metalswarm.volumes.inspecting.status import VolumeState, VolumeStatus
-
-if TYPE_CHECKING:
-    from metalswarm.project.stack import LastUpdate
-
+lazy from metalswarm.cli.watch import watch_update
+lazy from metalswarm.cluster.consents import describe_consents, with_renewal
+lazy from metalswarm.commands.status import hardware
+lazy from metalswarm.commands.status.last_update import stopped_stacks, unfinished_stacks
+lazy from metalswarm.commands.status.observe import observe_fleet
+lazy from metalswarm.commands.status.prometheus import format_metrics
+lazy from metalswarm.compose.stacks import stack_names
+lazy from metalswarm.project import locks
+lazy from metalswarm.project import stack as project_stack
+lazy from metalswarm.stored.consents import stored_consents
+lazy from metalswarm.stored.resource_guards import other_name
 
 app = typer.Typer()
 
@@ -37,7 +45,7 @@ app = typer.Typer()
 def status(
     hosts: Annotated[list[str] | None, typer.Argument(help="Hosts in a pool; default: all of them.")] = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print one JSON document.")] = False,
-    stack: Annotated[str | None, typer.Option(help="Stack; default: the selected one.")] = None,
+    stack: StackName = None,
     watch: Annotated[
         bool, typer.Option("--watch", help="First show what each host waits for, until the running update ends.")
     ] = False,
@@ -51,15 +59,10 @@ def status(
     """
     if prometheus and (as_json or watch):
         raise InputError([f"--prometheus: conflicts with {'--json' if as_json else '--watch'}; allowed: one of them"])
-    if watch:
-        from metalswarm.cli.watch import watch_update
-
-        if not watch_update(stack):
-            typer.echo("no update runs on this machine, or with its data directory", err=True)
+    if watch and not watch_update(stack):
+        typer.echo("no update runs on this machine, or with its data directory", err=True)
     last, found = observe_stack(stack, hosts or [], patient=prometheus)
     if prometheus:
-        from metalswarm.commands.status.prometheus import format_metrics
-
         sys.stdout.write(format_metrics(found, last.fleet.stack))
         return
     if as_json:
@@ -72,35 +75,26 @@ def status(
 
 def observe_stack(
     stack: str | None, hosts: Sequence[str] = (), *, patient: bool = True
-) -> tuple[LastUpdate, FleetStatus]:
+) -> tuple[project_stack.LastUpdate, FleetStatus]:
     """Ask the hosts of a stack and its clusters, and return the last update that they were compared with.
 
     :param stack: its name; None takes the selected one.
     :param hosts: names; default: every host in a pool.
     :param patient: wait longer for the sensors of slow BMCs.
     """
-    from metalswarm.cluster.consents import describe_consents, with_renewal
-    from metalswarm.commands.status.hardware import PATIENT_SECONDS, QUICK_SECONDS
-    from metalswarm.commands.status.observe import observe_fleet
-    from metalswarm.project.locks import is_held_by_killed_run
-    from metalswarm.project.pulumi_cli import project_folder
-    from metalswarm.project.stack import Stack, open_context, open_last_update
-    from metalswarm.stored.consents import stored_consents
-    from metalswarm.stored.resource_guards import other_name
-
     run = begin_run()
-    last = open_last_update(stack)
+    last, named = project_stack.open_last_update(stack), project_stack.Stack(stack)
     if (applied := last.state.fleet) and applied.owner != last.fleet.owner:
-        raise other_name(applied.owner, last.fleet.owner, Stack(stack).owner)
+        raise other_name(applied.owner, last.fleet.owner, named.owner)
     names = known_names("HOST", hosts, last.fleet.hosts, "host in a pool")
-    with open_context(last.fleet, last.credentials, run, Stack(stack)) as ctx:
+    with project_stack.open_context(last.fleet, last.credentials, run, named) as ctx:
         seen = observe_fleet(
             ctx,
             names,
             services=last.services,
             updating=last.updating,
             installing=last.installing,
-            sensor_seconds=PATIENT_SECONDS if patient else QUICK_SECONDS,
+            sensor_seconds=hardware.PATIENT_SECONDS if patient else hardware.QUICK_SECONDS,
         )
     used = stored_consents(last.state)
     found = replace(
@@ -110,7 +104,7 @@ def observe_stack(
         used_consents=used,
         complete_advice=partial(with_renewal, fleet=last.fleet, used=used),
         # It may have begun since.
-        updating=seen.updating or is_locked(last.fleet.data(project_folder()).lock),
+        updating=seen.updating or is_locked(last.fleet.data(named.folder).lock),
         note=last.note,
         # No update settles the changes of a host on hold, so that advice would hide the cures of other faults.
         killed=tuple(name for name in last.killed if not ((facts := last.fleet.facts(name)) and facts.hold)),
@@ -119,14 +113,11 @@ def observe_stack(
         stack=stack or "",
     )
     if last.name and not found.good:
-        found = replace(found, locked=is_held_by_killed_run(project_folder(), last.name))
+        found = replace(found, locked=locks.is_held_by_killed_run(named.folder, last.name))
     return last, found
 
 
-def _with_unfinished(stacks: Sequence[StackStatus], last: LastUpdate) -> Iterator[StackStatus]:
-    from metalswarm.commands.status.last_update import stopped_stacks, unfinished_stacks
-    from metalswarm.compose.stacks import stack_names
-
+def _with_unfinished(stacks: Sequence[StackStatus], last: project_stack.LastUpdate) -> Iterator[StackStatus]:
     clusters = last.fleet.clusters.values()
     unfinished = {one.name: unfinished_stacks(last.state, one.id, stack_names(one)) for one in clusters}
     stopped = {one.name: stopped_stacks(last.state, one.id) for one in clusters}

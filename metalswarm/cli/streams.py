@@ -1,8 +1,10 @@
 """Standard output and standard error of the command line, which pass the mask for secrets."""
 
 import sys
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from io import StringIO, TextIOWrapper
+
+import typer
 
 from metalswarm.masking import masked
 
@@ -36,3 +38,11 @@ def prepare_streams(arguments: Sequence[str]) -> None:
             stream.reconfigure(errors="backslashreplace")
             if not (is_verbatim and name == "stdout"):
                 setattr(sys, name, _Masked(stream))
+
+
+def exit_on_failures(failures: Collection[object]) -> None:
+    """Print the failures to standard error, and end the command with exit code 1 if there is one."""
+    for failure in failures:
+        typer.echo(str(failure), err=True)
+    if failures:
+        raise typer.Exit(1)

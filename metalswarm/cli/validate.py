@@ -24,6 +24,8 @@ from metalswarm.project.pulumi_cli import find_project, project_name
 from metalswarm.settings.spec import Fleet
 from metalswarm.settings.validate import Checked, validate_files
 from metalswarm.stored.volume_records import read_known
+lazy from metalswarm.project.shared_secrets import describe_sharing
+lazy from metalswarm.project.stack import Stack
 
 app = typer.Typer(pretty_exceptions_enable=False)
 
@@ -97,8 +99,6 @@ def _echo(text: str, *, err: bool = False, nl: bool = True) -> None:
 
 def _read_unencrypted(stack: str, root: Path) -> set[str]:
     """Ask the state. The files can be checked without it, such as before the stack exists."""
-    from metalswarm.project.stack import Stack
-
     try:
         return Stack(stack, root).unencrypted()
     except SettingsError:
@@ -115,8 +115,6 @@ def _compare_stacks(checked: Sequence[Checked]) -> bool:
             projects.setdefault(file.root, {})[file.path.stem.removeprefix("Pulumi.")] = file.fleet
     for root, fleets in projects.items():
         if len(fleets) > 1:
-            from metalswarm.project.shared_secrets import describe_sharing
-
             for shared in describe_sharing(root, fleets):
                 _echo(f"{'error' if shared.is_refused else 'warning'}: {shared.text}", err=True)
                 is_refused |= shared.is_refused

@@ -4,44 +4,44 @@ import json
 import sys
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 from rich.console import Console
 from rich.table import Table
 
 from metalswarm.cli import volume_backups
-from metalswarm.cli.interrupt import begin_run
+from metalswarm.cli.arguments import Host, StackName, Yes, open_named_stack
+from metalswarm.cli.interrupt import begin_run, confirm
+from metalswarm.cli.streams import exit_on_failures
 from metalswarm.errors import InputError
 from metalswarm.settings.sections.requirements import spell_size
-
-if TYPE_CHECKING:
-    from metalswarm.context import Context
-    from metalswarm.volumes.inspecting.leftovers import Leftovers
-    from metalswarm.volumes.inspecting.listing import Listing
-
+lazy from metalswarm.context import Context
+lazy from metalswarm.settings.validate import named_hosts
+lazy from metalswarm.volumes.inspecting import leftovers
+lazy from metalswarm.volumes.inspecting.listing import Listing, list_copies
+lazy from metalswarm.volumes.inspecting.listing import prune as delete
+lazy from metalswarm.volumes.records.lock import answering_clusters, locked_for_command
+lazy from metalswarm.volumes.stock.census import measure_copies
+lazy from metalswarm.volumes.stock.census_spec import DATA
 
 app = typer.Typer(no_args_is_help=True, help="List, back up and restore volumes.")
 app.add_typer(volume_backups.app)
 
-_Volumes = Annotated[list[str] | None, typer.Argument(metavar="VOLUME", help="Names in Docker; default: all.")]
-_Stack = Annotated[str | None, typer.Option(help="Stack; default: the selected one.")]
-_Host = Annotated[str, typer.Argument(help="Host in the inventory.")]
-_Yes = Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")]
-
 
 @app.command()
 def ls(
-    volumes: _Volumes = None,
+    volumes: volume_backups.Volumes = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print one JSON document.")] = False,
-    stack: _Stack = None,
+    stack: StackName = None,
 ) -> None:
     """List every copy of every named volume, with its host, size and last write.
 
     Exit code 1: a host or a cluster was not asked or has not answered, so the list may be incomplete.
     """
-    with _listed(stack, volumes or ()) as (_, listing):
-        rows = [one.to_dict() for one in listing.copies]
+    with open_named_stack(stack, begin_run()) as ctx:
+        listing = _list(ctx, volumes or ())
+    rows = [one.to_dict() for one in listing.copies]
     if as_json:
         typer.echo(json.dumps({"copies": rows, "gaps": listing.gaps}, indent=2))
     else:
@@ -52,24 +52,20 @@ def ls(
             row["bytes"] = row["bytes"] is not None and spell_size(row["bytes"])
             table.add_row(*(str(row[key] or "-") for key in keys))
         Console(width=None if sys.stdout.isatty() else 200, highlight=False, markup=False).print(table)
-    _end(listing)
+    exit_on_failures(listing.gaps)
 
 
 @app.command()
 def prune(
-    volumes: _Volumes = None,
+    volumes: volume_backups.Volumes = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only list the copies that would be deleted.")] = False,
-    stack: _Stack = None,
+    stack: StackName = None,
 ) -> None:
     """Delete the copies that are proved to be outdated, and the remains of interrupted moves.
 
     Exit code 1: a host or a cluster was not asked or has not answered, so more copies may be outdated.
     """
-    from metalswarm.volumes.inspecting.listing import prune as delete
-    from metalswarm.volumes.records.lock import answering_clusters, locked_for_command
-    from metalswarm.volumes.stock.census_spec import DATA
-
-    with _opened(stack, writes=not dry_run) as ctx:
+    with open_named_stack(stack, begin_run(), writes=not dry_run) as ctx:
         records = answering_clusters(ctx)
         unlocked = ctx.fleet.clusters.keys() - {record.cluster for record in records}
         spared = {host.name for cluster in unlocked for host in ctx.fleet.members(cluster)}
@@ -88,18 +84,15 @@ def prune(
             typer.echo(
                 f"{one.copy.host}: kept {one.copy.volume}/{one.copy.directory}, which is not proved to be outdated"
             )
-    _end(listing)
+    exit_on_failures(listing.gaps)
 
 
 @app.command()
-def purge(host: _Host, yes: _Yes = False, stack: _Stack = None) -> None:
+def purge(host: Host, yes: Yes = False, stack: StackName = None) -> None:
     """Delete all named volumes on a host that has left its stack, or is a spare of this one.
 
     The command lists them and asks first. Docker need not run on the host. Bind mounts are not deleted.
     """
-    from metalswarm.cli.question import confirm
-    from metalswarm.volumes.inspecting import leftovers
-
     with _left_on(host, stack) as (ctx, left):
         if not left.names:
             typer.echo(f"{host}: has no named volumes")
@@ -112,14 +105,11 @@ def purge(host: _Host, yes: _Yes = False, stack: _Stack = None) -> None:
 
 
 @app.command()
-def accept(host: _Host, yes: _Yes = False, stack: _Stack = None) -> None:
+def accept(host: Host, yes: Yes = False, stack: StackName = None) -> None:
     """Let this stack use the volumes that another stack has left on a host.
 
     The command lists them and asks first. The next update takes the host over, with the latest copy of each volume.
     """
-    from metalswarm.cli.question import confirm
-    from metalswarm.volumes.inspecting import leftovers
-
     with _left_on(host, stack) as (ctx, left):
         if left.owner == ctx.fleet.owner or not left.with_data:
             typer.echo(f"{host}: has no volumes of another stack")
@@ -132,18 +122,13 @@ def accept(host: _Host, yes: _Yes = False, stack: _Stack = None) -> None:
 
 
 @contextmanager
-def _left_on(host: str, stack: str | None) -> Iterator[tuple[Context, Leftovers]]:
-    from metalswarm.settings.validate import named_hosts
-    from metalswarm.volumes.inspecting.leftovers import find_leftovers
-
-    with _opened(stack, writes=True) as ctx:
+def _left_on(host: str, stack: str | None) -> Iterator[tuple[Context, leftovers.Leftovers]]:
+    with open_named_stack(stack, begin_run(), writes=True) as ctx:
         named_hosts(ctx.fleet, [host])
-        yield ctx, find_leftovers(ctx, host)
+        yield ctx, leftovers.find_leftovers(ctx, host)
 
 
-def _show(ctx: Context, left: Leftovers) -> None:
-    from metalswarm.volumes.stock.census import measure_copies
-
+def _show(ctx: Context, left: leftovers.Leftovers) -> None:
     usage = measure_copies(ctx, left.copies)
     for name in left.with_data:
         typer.echo(f"{left.host}: volume {left.describe(name)} of {left.owner}")
@@ -152,29 +137,11 @@ def _show(ctx: Context, left: Leftovers) -> None:
                 typer.echo(f"  {copy.directory}: {usage[copy]}")
 
 
-@contextmanager
-def _listed(stack: str | None, volumes: Collection[str]) -> Iterator[tuple[Context, Listing]]:
-    with _opened(stack, writes=False) as ctx:
-        yield ctx, _list(ctx, volumes)
-
-
-@contextmanager
-def _opened(stack: str | None, *, writes: bool) -> Iterator[Context]:
-    from metalswarm.project.stack import Stack, open_context, open_stack
-
-    run = begin_run()
-    fleet, credentials = open_stack(stack)
-    with open_context(fleet, credentials, run, Stack(stack), writes=writes) as ctx:
-        yield ctx
-
-
 def _list(ctx: Context, volumes: Collection[str]) -> Listing:
     """Ask the hosts.
 
     :raises InputError: all have answered, and none has one of the volumes.
     """
-    from metalswarm.volumes.inspecting.listing import list_copies
-
     listing = list_copies(ctx, volumes)
     unknown = sorted({*volumes} - {one.copy.volume for one in listing.copies})
     if unknown and not listing.gaps:
@@ -182,10 +149,3 @@ def _list(ctx: Context, volumes: Collection[str]) -> Listing:
             [f"VOLUME = {one}: is on no host; allowed: a name in `metalswarm volume ls`" for one in unknown]
         )
     return listing
-
-
-def _end(listing: Listing) -> None:
-    for line in listing.gaps:
-        typer.echo(line, err=True)
-    if listing.gaps:
-        raise typer.Exit(1)

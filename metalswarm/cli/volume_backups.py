@@ -4,45 +4,57 @@ import os
 import sys
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
-from metalswarm.cli.interrupt import begin_run
-from metalswarm.cli.question import confirm
+from metalswarm.cli.arguments import StackName
+from metalswarm.cli.interrupt import begin_run, confirm
+from metalswarm.cli.streams import exit_on_failures
 from metalswarm.errors import HostError, InputError
-
-if TYPE_CHECKING:
-    from metalswarm.context import Context
-    from metalswarm.settings.spec import ClusterSpec, Fleet
-    from metalswarm.volumes.decisions.snapshots import Catalog, Snapshot
-    from metalswarm.volumes.inspecting.review import Review
-    from metalswarm.volumes.records.observe import SwarmVolumes
-    from metalswarm.volumes.records.record import Record
-    from metalswarm.volumes.restoring.restore_plan import FromBackup, Source
-
+lazy from metalswarm.context import Context
+lazy from metalswarm.features.backups.keys import repository_password
+lazy from metalswarm.parallel import in_parallel
+lazy from metalswarm.project import stack as stacks
+lazy from metalswarm.settings.spec import ClusterSpec, Fleet
+lazy from metalswarm.volumes.backups.repositories import back_up, read_catalog
+lazy from metalswarm.volumes.decisions.coverage import needs_backup
+lazy from metalswarm.volumes.decisions.snapshots import Catalog, Snapshot
+lazy from metalswarm.volumes.inspecting.gaps import observe_gaps
+lazy from metalswarm.volumes.inspecting.review import Review, review
+lazy from metalswarm.volumes.records.lock import locked_for_command
+lazy from metalswarm.volumes.records.observe import SwarmVolumes
+lazy from metalswarm.volumes.records.record import Record
+lazy from metalswarm.volumes.restoring.restore import by_host, check_replaceable, restore_beside, restore_in_place
+lazy from metalswarm.volumes.restoring.restore_plan import (
+    FromBackup,
+    Source,
+    backup_at,
+    backup_from,
+    before_restore,
+    check_owner,
+    describe_effects,
+    named_copies,
+    read_time,
+    volumes_by_stack,
+)
+lazy from metalswarm.volumes.stock.copies import off_limits
 
 app = typer.Typer()
 
-_Volumes = Annotated[list[str] | None, typer.Argument(metavar="VOLUME", help="Names in Docker; default: all.")]
+Volumes = Annotated[list[str] | None, typer.Argument(metavar="VOLUME", help="Names in Docker; default: all.")]
 _Cluster = Annotated[str | None, typer.Option(help="Cluster; default: the only one with volume backups.")]
-_Stack = Annotated[str | None, typer.Option(help="Stack; default: the selected one.")]
 _From = Annotated[
     str | None, typer.Option("--from", help="Use the backups of PROJECT/STACK/CLUSTER in the same repository.")
 ]
 
 
 @app.command()
-def backup(volumes: _Volumes = None, cluster: _Cluster = None, stack: _Stack = None) -> None:
+def backup(volumes: Volumes = None, cluster: _Cluster = None, stack: StackName = None) -> None:
     """Back up bound volumes and pinned directories now. Their containers pause briefly.
 
     Exit code 1: a volume was not saved in every repository.
     """
-    from metalswarm.parallel import in_parallel
-    from metalswarm.volumes.decisions.coverage import needs_backup
-    from metalswarm.volumes.inspecting.gaps import observe_gaps
-    from metalswarm.volumes.restoring.restore import by_host
-
     with _opened(stack, cluster) as record:
         ctx, seen = record.ctx, record.look()
         known = [name for name in sorted(seen.bindings) if needs_backup(name, seen.writers_of(name), _excluded(record))]
@@ -56,14 +68,11 @@ def backup(volumes: _Volumes = None, cluster: _Cluster = None, stack: _Stack = N
                 typer.echo(f"warning: {gap}", err=True)
     if not known:
         typer.echo("no bound volume needs a backup")
-    _end([error for error in errors.values() if error])
+    exit_on_failures([error for error in errors.values() if error])
 
 
 def _back_up_host(ctx: Context, host: str, volumes: Collection[str]) -> str:
     """Return the error, or an empty string."""
-    from metalswarm.volumes.backups.repositories import back_up
-    from metalswarm.volumes.stock.copies import off_limits
-
     if why := off_limits(ctx, host):
         return f"{host}: is {why}, so {', '.join(volumes)} is not backed up"
     try:
@@ -75,14 +84,11 @@ def _back_up_host(ctx: Context, host: str, volumes: Collection[str]) -> str:
 
 
 @app.command()
-def snapshots(volumes: _Volumes = None, owner: _From = None, cluster: _Cluster = None, stack: _Stack = None) -> None:
+def snapshots(volumes: Volumes = None, owner: _From = None, cluster: _Cluster = None, stack: StackName = None) -> None:
     """List the backups of volumes. The last line of each volume is the latest backup of its current data.
 
     Exit code 1: a repository has not answered, so the list may be incomplete.
     """
-    from metalswarm.volumes.backups.repositories import read_catalog
-    from metalswarm.volumes.restoring.restore_plan import check_owner
-
     with _opened(stack, cluster) as record:
         catalog, bindings = read_catalog(record.ctx, record.cluster), record.look().bindings
     if owner:
@@ -98,7 +104,7 @@ def snapshots(volumes: _Volumes = None, owner: _From = None, cluster: _Cluster =
         typer.echo(f"{name:{width}}  {time:20}  {data:7}  {', '.join(places)}{note}")
     for other in () if owner else catalog.foreign_owners:
         typer.echo(f"the repository also has backups of {other}; `--from {other}` lists them", err=True)
-    _end(catalog.gaps)
+    exit_on_failures(catalog.gaps)
 
 
 def _rows(
@@ -122,14 +128,9 @@ def restore(
     yes: Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation in a terminal.")] = False,
     owner: _From = None,
     cluster: _Cluster = None,
-    stack: _Stack = None,
+    stack: StackName = None,
 ) -> None:
     """Replace the data of volumes by a backup, and restart their services. The hosts keep the replaced data."""
-    from metalswarm.volumes.inspecting.review import review
-    from metalswarm.volumes.records.lock import locked_for_command
-    from metalswarm.volumes.restoring.restore import check_replaceable
-    from metalswarm.volumes.restoring.restore_plan import before_restore, named_copies, read_time
-
     _check_choice(
         {"--time": bool(time), "--undo": undo, "--copy": bool(copy)}, {"--beside": beside, "--from": bool(owner)}
     )
@@ -175,9 +176,6 @@ def _check_choice(options: Mapping[str, bool], needing_time: Mapping[str, bool])
 def _backups(
     record: Record, seen: SwarmVolumes, volumes: Collection[str], moment: int | None, owner: str | None
 ) -> dict[str, FromBackup]:
-    from metalswarm.volumes.backups.repositories import read_catalog
-    from metalswarm.volumes.restoring.restore_plan import backup_at, backup_from
-
     catalog = read_catalog(record.ctx, record.cluster)
     if owner:
         return {name: backup_from(catalog, owner, name, moment) for name in volumes}
@@ -185,8 +183,6 @@ def _backups(
 
 
 def _restore_beside(record: Record, now: Review, backups: Mapping[str, FromBackup]) -> None:
-    from metalswarm.volumes.restoring.restore import restore_beside
-
     for name, new_name in restore_beside(record, now, backups).items():
         typer.echo(f"{now.seen.bindings[name].host}: the new volume {new_name} has {backups[name]}")
 
@@ -194,9 +190,6 @@ def _restore_beside(record: Record, now: Review, backups: Mapping[str, FromBacku
 def _replace(
     record: Record, now: Review, sources: Mapping[str, Source], check: Callable[[], None], *, yes: bool
 ) -> None:
-    from metalswarm.volumes.restoring.restore import by_host, restore_in_place
-    from metalswarm.volumes.restoring.restore_plan import describe_effects
-
     for name, source in sources.items():
         typer.echo(f"{now.seen.bindings[name].host}: {name} will be replaced by {source}")
     for line in describe_effects(now.seen, sources, _excluded(record)):
@@ -211,8 +204,6 @@ def _replace(
 
 def _expand(record: Record, seen: SwarmVolumes, names: Collection[str]) -> list[str]:
     """Replace the name of a Docker stack by its volumes, unless a volume has that name."""
-    from metalswarm.volumes.restoring.restore_plan import volumes_by_stack
-
     meanings = volumes_by_stack(seen, _excluded(record)) | {name: [name] for name in seen.bindings}
     return sorted({volume for name in names for volume in meanings.get(name, [name])})
 
@@ -226,13 +217,10 @@ def _excluded(record: Record) -> tuple[str, ...]:
 def password(
     cluster: _Cluster = None,
     seed_number: Annotated[int | None, typer.Option(min=1, help="For a repository that missed a rotation.")] = None,
-    stack: _Stack = None,
+    stack: StackName = None,
 ) -> None:
     """Print the password with which restic opens the backups. No host is contacted."""
-    from metalswarm.features.backups.keys import repository_password
-    from metalswarm.project.stack import open_stack
-
-    fleet, credentials = open_stack(stack)
+    fleet, credentials = stacks.open_stack(stack)
     typer.echo(repository_password(credentials.seed(seed_number or fleet.seed_number), _choose(fleet, cluster).id))
 
 
@@ -250,23 +238,13 @@ def _choose(fleet: Fleet, name: str | None) -> ClusterSpec:
 
 @contextmanager
 def _opened(stack: str | None, cluster: str | None, *, writes: bool = False) -> Iterator[Record]:
-    from metalswarm.project.stack import Stack, open_context, open_stack
-    from metalswarm.volumes.records.record import Record
-
     run = begin_run()
-    fleet, credentials = open_stack(stack)
+    fleet, credentials = stacks.open_stack(stack)
     chosen = _choose(fleet, cluster)
-    with open_context(fleet, credentials, run, Stack(stack), writes=writes) as ctx:
+    with stacks.open_context(fleet, credentials, run, stacks.Stack(stack), writes=writes) as ctx:
         yield Record(ctx, chosen.id, None)
 
 
 def _check_names(names: Collection[str], known: Collection[str], what: str) -> None:
     if unknown := [name for name in names if name not in known]:
         raise InputError([f"VOLUME = {name}: {what}; allowed: {', '.join(known) or 'none'}" for name in unknown])
-
-
-def _end(failures: Collection[str]) -> None:
-    for line in failures:
-        typer.echo(line, err=True)
-    if failures:
-        raise typer.Exit(1)

@@ -7,10 +7,7 @@ import re
 from pathlib import Path
 from typing import Any
 
-from metalswarm.paths import path_exists
-from metalswarm.project.pulumi_cli import ask_pulumi
-from metalswarm.settings.problems import Problems
-from metalswarm.settings.reading.yaml_files import read_yaml
+from metalswarm.project.pulumi_cli import ask_pulumi, read_pulumi_file
 
 _PLAIN_CREDENTIALS = {"current", "accessTokens", "accounts"}
 
@@ -43,11 +40,3 @@ def _logged_in(folder: Path, credentials: dict[str, Any]) -> str:
     if credentials.keys() <= _PLAIN_CREDENTIALS:
         return str(credentials.get("current") or "")
     return str(json.loads(ask_pulumi(folder, "whoami", "--json"))["url"])
-
-
-def read_pulumi_file(file: Path) -> dict[str, Any]:
-    """Return the keys of one of Pulumi's files; none if it is missing."""
-    problems = Problems()
-    content = read_yaml(file, str(file), problems) if path_exists(file) else None
-    problems.raise_if_any()
-    return dict(content or {})

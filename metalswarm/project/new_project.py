@@ -15,8 +15,7 @@ import yaml
 
 from metalswarm.errors import SettingsError
 from metalswarm.paths import path_exists
-from metalswarm.settings.problems import Problems
-from metalswarm.settings.reading.yaml_files import read_yaml
+from metalswarm.project.pulumi_cli import read_pulumi_file
 
 OLDEST_PULUMI = "3.259.0"
 LOAD_ENVRC = ". ./.envrc"
@@ -104,9 +103,8 @@ def complete_project(folder: Path, *, repair: bool = False) -> tuple[dict[Path, 
     :param repair: also look at the environment of a project that has Metalswarm.
     :raises SettingsError: its programs are in another language.
     """
-    file, problems = folder / "Pulumi.yaml", Problems()
-    project = read_yaml(file, str(file), problems) or {}
-    problems.raise_if_any()
+    file = folder / "Pulumi.yaml"
+    project = read_pulumi_file(file)
     runtime = project.get("runtime")
     language = runtime.get("name") if isinstance(runtime, dict) else runtime
     if language not in (None, "python"):

@@ -7,6 +7,9 @@ import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+lazy from pulumi.automation import PulumiCommand
+lazy from pulumi.automation.errors import InvalidVersionError
+
 from metalswarm.errors import MetalError
 from metalswarm.project.new_project import OLDEST_PULUMI
 
@@ -31,9 +34,6 @@ def install_pulumi() -> None:
 
 
 def _is_installed() -> bool:
-    from pulumi.automation import PulumiCommand
-    from pulumi.automation.errors import InvalidVersionError
-
     try:
         version = PulumiCommand().version
     except OSError, subprocess.CalledProcessError, InvalidVersionError:
@@ -42,8 +42,6 @@ def _is_installed() -> bool:
 
 
 def _install(programs: Path) -> None:
-    from pulumi.automation import PulumiCommand
-
     with TemporaryDirectory(dir=programs.parent) as draft:
         try:
             PulumiCommand.install(root=draft)

@@ -5,8 +5,9 @@ import os
 import shlex
 import shutil
 import subprocess
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from pathlib import Path
+from typing import Any
 
 from metalswarm.errors import SettingsError
 from metalswarm.paths import path_exists
@@ -92,10 +93,18 @@ def check_stack_file(folder: Path, stack: str) -> None:
     :raises SettingsError: naming both.
     """
     file = folder / f"Pulumi.{stack.split('/')[-1]}.yaml"
-    if path_exists(file):
-        problems = Problems()
-        read_yaml(file, file.name, problems)
-        problems.raise_if_any()
+    read_pulumi_file(file, file.name)
+
+
+def read_pulumi_file(file: Path, shown: str = "") -> dict[str, Any]:
+    """Return the keys of one of Pulumi's files; none if it is missing.
+
+    :param shown: its name in errors; default: its path.
+    """
+    problems = Problems()
+    content = read_yaml(file, shown or str(file), problems) if path_exists(file) else None
+    problems.raise_if_any()
+    return dict(content or {})
 
 
 def pulumi_path() -> str:
@@ -129,24 +138,12 @@ def selected_stack(folder: Path) -> str:
     return ask_pulumi(folder, "stack", "--show-name").strip()
 
 
-def ask_pulumi(folder: Path, *arguments: str, **variables: str) -> str:
+def ask_pulumi(folder: Path, *arguments: str, stdin: str = "", **variables: str) -> str:
     """Run a Pulumi command that changes no host, and return its output.
 
     :param variables: environment variables for it.
     :raises SettingsError: it failed, or did not answer in time.
     """
-    return _checked(folder, arguments, variables)
-
-
-def store_secret(folder: Path, stack: str, key: str, value: str) -> None:
-    """Set a secret of a stack. Pulumi gets it on standard input, which no process list shows.
-
-    :raises SettingsError: as in :func:`ask_pulumi`.
-    """
-    _checked(folder, ("config", "set", "--secret", key, "--stack", stack), {}, value)
-
-
-def _checked(folder: Path, arguments: Sequence[str], variables: Mapping[str, str], stdin: str = "") -> str:
     project_name(folder)  # Pulumi's own error about a damaged file has no cure
     try:
         done = _run(folder, *arguments, variables=variables, stdin=stdin)
@@ -158,10 +155,17 @@ def _checked(folder: Path, arguments: Sequence[str], variables: Mapping[str, str
         ) from None
     if done.returncode:
         said = done.stderr.strip()
-        raise SettingsError(
-            [f"pulumi {' '.join(arguments[:2])}: {said}"], next_step=_cure(said, folder, _named(arguments))
-        )
+        stack = arguments[arguments.index("--stack") + 1] if "--stack" in arguments else ""
+        raise SettingsError([f"pulumi {' '.join(arguments[:2])}: {said}"], next_step=_cure(said, folder, stack))
     return done.stdout
+
+
+def store_secret(folder: Path, stack: str, key: str, value: str) -> None:
+    """Set a secret of a stack. Pulumi gets it on standard input, which no process list shows.
+
+    :raises SettingsError: as in :func:`ask_pulumi`.
+    """
+    ask_pulumi(folder, "config", "set", "--secret", key, "--stack", stack, stdin=value)
 
 
 def _run(
@@ -177,10 +181,6 @@ def _run(
         timeout=_PULUMI_SECONDS,
         check=False,
     )
-
-
-def _named(arguments: Sequence[str]) -> str:
-    return arguments[arguments.index("--stack") + 1] if "--stack" in arguments else ""
 
 
 def _cure(said: str, folder: Path, stack: str) -> str:

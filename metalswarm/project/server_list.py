@@ -1,7 +1,9 @@
 """Lists of other programs, for `metalswarm init --from`."""
 
+import ipaddress
 import json
 import shlex
+import socket
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -10,12 +12,13 @@ from typing import Any
 from metalswarm.commands.discover.write import add_entries, check_texts
 from metalswarm.commands.importers.arguments import read_arguments
 from metalswarm.commands.importers.columns import read_named
-from metalswarm.commands.importers.dns import resolve_names
 from metalswarm.commands.importers.entries import first_document, host_entry, profiles_of
 from metalswarm.commands.importers.read import read_list
+from metalswarm.commands.importers.rows import Notes
 from metalswarm.commands.importers.servers import Server, Taken, lacking, take_servers
 from metalswarm.errors import InputError, SettingsError
 from metalswarm.local.local_files import write_file
+from metalswarm.parallel import in_parallel
 from metalswarm.paths import path_exists
 from metalswarm.settings.access import BmcProtocol, with_port
 from metalswarm.settings.load import fleet_of
@@ -45,9 +48,6 @@ class Reading:
     resolve: bool = False
 
 
-_USUAL = Reading()
-
-
 def _take(file: Path, how: Reading) -> Taken:
     """Read the servers of a list.
 
@@ -56,7 +56,7 @@ def _take(file: Path, how: Reading) -> Taken:
     named = read_named(how.columns)
     taken = take_servers(read_list(file, named), file.name, named)
     if how.resolve:
-        return resolve_names(taken)
+        return _resolve_names(taken)
     if any(server.dns_name and not server.address for server in taken.servers):
         return replace(taken, notes=(*taken.notes, "`--resolve` looks up missing addresses in DNS"))
     return taken
@@ -106,7 +106,7 @@ def refuse_lists(files: Iterable[Path]) -> None:
 
 
 def first_inventory(
-    source: Path | Sequence[str], user: str, how: Reading = _USUAL
+    source: Path | Sequence[str], user: str, how: Reading
 ) -> tuple[dict[str, Any], set[str], list[str], dict[str, Fitness]]:
     """Return a new inventory, the profiles whose logins the list has, its description, and each host's fitness.
 
@@ -126,7 +126,7 @@ def first_inventory(
     return first_document(taken.servers, profiles, user), logins, described, fitness
 
 
-def login_of(source: Path, profile: str, files: Sequence[str], root: Path, how: Reading = _USUAL) -> str:
+def login_of(source: Path, profile: str, files: Sequence[str], root: Path, how: Reading) -> str:
     """Return the BMC login of a profile in a list, as its secret has it.
 
     :param files: inventory files of the stack, relative to `root`.
@@ -135,14 +135,14 @@ def login_of(source: Path, profile: str, files: Sequence[str], root: Path, how: 
     return _Known(_take(source, how).servers, files, root).login(profile)
 
 
-def logins_of(source: Path, files: Sequence[str], root: Path, how: Reading = _USUAL) -> dict[str, str]:
+def logins_of(source: Path, files: Sequence[str], root: Path, how: Reading) -> dict[str, str]:
     """Return the result of :func:`login_of` for each profile whose login a list has."""
     servers = _take(source, how).servers
     known = _Known(servers, files, root)
     return {profile: known.login(profile) for profile in {known.profiles[one.name] for one in servers if one.login}}
 
 
-def has_servers(source: Path | Sequence[str], files: Sequence[str], root: Path, how: Reading = _USUAL) -> bool:
+def has_servers(source: Path | Sequence[str], files: Sequence[str], root: Path, how: Reading) -> bool:
     """Return True if the inventory has all servers of a list or of the arguments, with their addresses and users."""
     taken = _take(source, how) if isinstance(source, Path) else take_servers(read_arguments(source), "HOST")
     there = _Known(taken.servers, files, root).there
@@ -155,7 +155,7 @@ def has_servers(source: Path | Sequence[str], files: Sequence[str], root: Path, 
     )
 
 
-def add_servers(source: Path, files: Sequence[str], root: Path, stack: str, how: Reading = _USUAL) -> str:
+def add_servers(source: Path, files: Sequence[str], root: Path, stack: str, how: Reading) -> str:
     """Add the new servers of a list to the inventory of a stack. Return what was done, and what is left to do.
 
     :param files: inventory files of the stack, relative to `root`.
@@ -293,7 +293,7 @@ def _traits_there(host: HostFacts) -> Iterator[tuple[str, str]]:
 
 
 def setup_with_logins(
-    stack: str, secrets: Collection[str], logins: Collection[str], file: Path, how: Reading = _USUAL
+    stack: str, secrets: Collection[str], logins: Collection[str], file: Path, how: Reading
 ) -> list[str]:
     """Return the commands of :func:`setup_commands`, and those that store the logins of a list.
 
@@ -311,3 +311,29 @@ def setup_with_logins(
     if len(listed) > _FEW:
         return [*commands, f"for profile in {' '.join(listed.values())}; do {store('$profile')}; done"]
     return [*commands, *map(store, listed.values())]
+
+
+def _resolve_names(taken: Taken) -> Taken:
+    """Look up the servers without an address. Each lookup has the timeouts of the system's resolver."""
+    wanted = [server for server in taken.servers if server.dns_name and not server.address]
+    resolved = in_parallel(_look_up, (server.dns_name for server in wanted))
+    notes, addresses = Notes(), {}
+    for server in wanted:
+        several = resolved[server.dns_name]
+        if not several:
+            notes.add("not found in DNS", server.dns_name)
+            continue
+        addresses[server.name] = several[0]
+        what = "the first of several addresses in DNS is used" if len(several) > 1 else "found in DNS"
+        notes.add(what, f"{server.dns_name} ({several[0]})")
+    servers = tuple(replace(server, address=addresses.get(server.name, server.address)) for server in taken.servers)
+    return replace(taken, servers=servers, notes=(*taken.notes, *notes.lines()))
+
+
+def _look_up(name: str) -> list[str]:
+    """Return the addresses of a name, IPv4 first. A loopback address is that of the workstation, and is left out."""
+    try:
+        found = {ipaddress.ip_address(entry[4][0]) for entry in socket.getaddrinfo(name, None)}
+    except OSError, ValueError:
+        return []
+    return [str(one) for one in sorted(found, key=lambda one: (one.version, one)) if not one.is_loopback]

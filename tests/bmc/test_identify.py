@@ -12,8 +12,8 @@ from lab.redfish.http import Certificate
 from lab.redfish.resources import BMC_MAC, SystemSpec, documents
 from lab.redfish.responder import Responder as Redfish
 from metalswarm.cli import discover as command
-from metalswarm.commands.discover.match import Known, Verdict
-from metalswarm.commands.discover.scan import Discovery, ScanOptions, discover, known_hosts
+from metalswarm.commands.discover.match import Known, ScanOptions, Verdict
+from metalswarm.commands.discover.scan import Discovery, discover, known_hosts
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.reading.inventory import read_inventory
 from metalswarm.settings.secrets.credentials import Credentials

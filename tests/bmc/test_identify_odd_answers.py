@@ -12,8 +12,8 @@ from lab.redfish.responder import Responder as Redfish
 from metalswarm.bmc.pool import BmcPool
 from metalswarm.commands.discover import identify as room
 from metalswarm.commands.discover.identify import ids_of
-from metalswarm.commands.discover.match import Verdict
-from metalswarm.commands.discover.scan import Discovery, ScanOptions, discover
+from metalswarm.commands.discover.match import ScanOptions, Verdict
+from metalswarm.commands.discover.scan import Discovery, discover
 from metalswarm.errors import Cancelled, SettingsError
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.wait import Run
@@ -66,15 +66,15 @@ def test_whatever_goes_wrong_with_one_bmc_is_its_own_trouble(
 ) -> None:
     odd = redfish(tree=documents([ONE]))
     redfish(tree=documents([TWO]), address="127.0.0.2", port=odd.port)
-    asked = room.ask_redfish
+    asked = room._Caller._over_redfish
     raised: list[Exception] = [RecursionError("too deep")]
 
-    def ask(address: Any, *given: Any, **named: Any) -> Any:
-        if address.address == "127.0.0.1":
+    def ask(caller: Any, bmc: Any) -> Any:
+        if bmc.address == "127.0.0.1":
             raise raised[0]
-        return asked(address, *given, **named)
+        return asked(caller, bmc)
 
-    monkeypatch.setattr(room, "ask_redfish", ask)
+    monkeypatch.setattr(room._Caller, "_over_redfish", ask)
     found = look("127.0.0.1", "127.0.0.2", port=odd.port)
     assert serials(found) == ["B2"]
     assert found.matches[0].found.trouble == "invalid answers: RecursionError: too deep"

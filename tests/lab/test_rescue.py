@@ -96,7 +96,7 @@ def swarm_of(members: Members, manager: str) -> str:
 
 @pytest.fixture(scope="module")
 def files(members: Members) -> tuple[Path, ...]:
-    return back_up(members.ctx, CLUSTER, members.folder / "backups").files
+    return back_up(members.ctx, CLUSTER, members.folder / "backups")
 
 
 def test_a_backup_disturbs_nothing_and_shows_nothing(members: Members, files: tuple[Path, ...]) -> None:

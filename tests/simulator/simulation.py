@@ -27,6 +27,7 @@ from metalswarm.settings.reading.parse import read_intent
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import Fleet
 from metalswarm.volumes.inspecting.listing import Listing
+from metalswarm.wait import Run
 from tests.simulator import wiring
 from tests.simulator.clock import Killed
 from tests.simulator.consents import Consents
@@ -226,8 +227,8 @@ class Simulation:
 
     def list_volumes(self) -> Listing:
         """Run `metalswarm volume ls`."""
-        with volume._listed(None, ()) as (_, listing):
-            return listing
+        with volume.open_named_stack(None, Run()) as ctx:
+            return volume._list(ctx, ())
 
     def prune(self) -> None:
         """Run `metalswarm volume prune`."""

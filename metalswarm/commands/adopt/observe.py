@@ -1,9 +1,8 @@
 """Observation of a running swarm through one of its managers and of each of its hosts. Changes nothing."""
 
-import ipaddress
 import json
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -32,6 +31,7 @@ from metalswarm.host.service import UNIT_FOLDER
 from metalswarm.model.node import Node, Role
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.access import Access
+from metalswarm.settings.checking.networks import parse_address
 from metalswarm.ssh.session import Ssh
 from metalswarm.stackengine.api import BINARY, CONFIG, parse_arguments
 from metalswarm.swarm.plan import LocalState
@@ -151,26 +151,11 @@ class ClusterState:
     stacks: frozenset[str] = frozenset()
 
 
-def see_consul(ssh: Ssh) -> ConsulState | None:
-    """Return the Consul agent that Metalswarm installed, or None.
-
-    :raises HostError: the host cannot be asked.
-    """
-    config = ssh.read(paths.CONFIG)
-    return None if config is None else _ours(ssh, config)
-
-
-def runs_consul(ssh: Ssh) -> bool:
-    """Return True if a process called consul listens on the host."""
-    return '"consul"' in ssh.run(["ss", "-Hltnp"]).stdout
-
-
-def _ours(ssh: Ssh, config: bytes) -> ConsulState:
-    """Read the agent's settings without the secrets in its file."""
-    try:
-        found = json.loads(config)
-    except ValueError:
-        found = {}
+def _consul(ssh: Ssh) -> ConsulState | None:
+    """Read the settings of the agent that Metalswarm installed, without the secrets in its file."""
+    if (config := ssh.read(paths.CONFIG)) is None:
+        return None
+    found = _object(config)
     said = ssh.run([paths.BINARY, "version"], check=False).stdout
     version = re.search(r"Consul v(\S+)", said)
     stamp = stamp_of(ssh, paths.BINARY)
@@ -202,7 +187,7 @@ def see_host(ssh: Ssh, node: NodeState) -> HostState:
 
     :raises HostError: the host cannot be asked, or its ownership marker cannot be read.
     """
-    facts, consul = observe_facts(ssh), see_consul(ssh)
+    facts, consul = observe_facts(ssh), _consul(ssh)
     return HostState(
         node=node,
         address=ssh.access.address,
@@ -214,7 +199,7 @@ def see_host(ssh: Ssh, node: NodeState) -> HostState:
         marker=read_marker(ssh),
         engine=_engine(ssh, facts),
         consul=consul,
-        foreign_consul=consul is None and runs_consul(ssh),
+        foreign_consul=consul is None and '"consul"' in ssh.run(["ss", "-Hltnp"]).stdout,
         manager=_manager(ssh),
         keys=_keys(ssh),
         kept_images=kept_images(ssh),
@@ -276,7 +261,7 @@ def _manager(ssh: Ssh) -> ContainerManagerState | None:
     return ContainerManagerState(arguments.admin, digest)
 
 
-def _object(text: str) -> dict[str, Any]:
+def _object(text: str | bytes) -> dict[str, Any]:
     try:
         found = json.loads(text)
     except ValueError:
@@ -333,10 +318,12 @@ def _look(ctx: Context, manager: Access, node: Node, outer: Mapping[str, str], *
     said = []
     for address in dict.fromkeys(filter(None, ways)):
         access = replace(manager, host=f"{line.name} ({line.id[:8]})", address=address, host_key=None)
-        seen = _try(lambda access=access: _seen(ctx, access, line))  # type: ignore[misc]
-        if isinstance(seen, HostState):
-            return seen
-        said.append(f"{address}: {seen}")
+        try:
+            return _seen(ctx, access, line)
+        except Cancelled:
+            raise
+        except MetalError as error:
+            said.append(f"{address}: {error.what}" + (f" ({error.seen})" if error.seen else ""))
     return HostState(line, unreached="; ".join(said) or "the managers know no address")
 
 
@@ -353,15 +340,6 @@ def _seen(ctx: Context, access: Access, line: NodeState) -> HostState:
     return see_host(ssh, line)
 
 
-def _try(look: Callable[[], HostState]) -> HostState | str:
-    try:
-        return look()
-    except Cancelled:
-        raise
-    except MetalError as error:
-        return error.what + (f" ({error.seen})" if error.seen else "")
-
-
 def _address(node: Node) -> str:
     """Return a manager's raft address, or the address that the managers saw. A leader may report 0.0.0.0."""
     for text in (node.raft.rpartition(":")[0].strip("[]"), node.address):
@@ -371,7 +349,5 @@ def _address(node: Node) -> str:
 
 
 def _is_address(text: str) -> bool:
-    try:
-        return not ipaddress.ip_address(text).is_unspecified
-    except ValueError:
-        return False
+    address = parse_address(text)
+    return address is not None and not address.is_unspecified

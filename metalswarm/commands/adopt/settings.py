@@ -283,7 +283,6 @@ class Adopted:
     :ivar inventory_file: path relative to the project's folder.
     :ivar inventory: content of that file.
     :ivar fleet: the value of `metalswarm:fleet`.
-    :ivar cluster: name of the cluster.
     :ivar ours: the cluster belonged to this stack before, so its seed is needed.
     :ivar secrets: names of further secrets to set.
     :ivar fill_in: one line for each value that the user must add.
@@ -293,7 +292,6 @@ class Adopted:
     inventory_file: str
     inventory: Mapping[str, Any]
     fleet: Mapping[str, Any]
-    cluster: str
     ours: bool
     secrets: tuple[str, ...] = ()
     fill_in: tuple[str, ...] = ()
@@ -359,7 +357,7 @@ def adopted(state: ClusterState, spec: AdoptOptions) -> Adopted:
     fleet["pools"], own = pools_part(state, cluster, spec.known)
     if own:
         fleet["hosts"] = own
-    return Adopted(file, inventory, fleet, cluster, ours, tuple(secrets), tuple(fill_in), tuple(notes))
+    return Adopted(file, inventory, fleet, ours, tuple(secrets), tuple(fill_in), tuple(notes))
 
 
 def _typed(spec: AdoptOptions, address: str, *commands: str) -> str:
@@ -373,9 +371,5 @@ def _typed(spec: AdoptOptions, address: str, *commands: str) -> str:
 
 def _is_public_without_tunnels(state: ClusterState, inventory: Mapping[str, Any]) -> bool:
     has_tunnels = any("private_network" in host.keys for host in state.hosts)
-    return not has_tunnels and any(is_public(place) for host in inventory["hosts"].values() for place in _places(host))
-
-
-def _places(host: Mapping[str, Any]) -> list[str]:
-    """Return the addresses in an entry of the inventory."""
-    return [*filter(None, (host.get("address"), host.get("ssh", {}).get("address")))]
+    addresses = (host["address"] for host in inventory["hosts"].values())
+    return not has_tunnels and any(map(is_public, filter(None, addresses)))

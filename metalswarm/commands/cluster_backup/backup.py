@@ -104,8 +104,6 @@ def check_snapshot(content: bytes, *, host: str) -> None:
         )
 
 
-_SECONDS = 300.0
-
 _COPY = read_script(__package__, "copy_raft.sh")
 _PUT = read_script(__package__, "put_raft.sh")
 
@@ -114,19 +112,6 @@ _AGE = """
 [ -d "$1/raft/wal-v3-encrypted" ] || exit 0
 find "$1/raft/wal-v3-encrypted" -name '*.wal' -printf '%T@\n' | sort -n | tail -n 1 | cut -d. -f1
 """
-
-
-def write_through(api: DockerApi, leader: str, *, deadline: Deadline) -> None:
-    """Make the leader write all acknowledged changes to disk as committed.
-
-    Raft keeps the index of the last committed entry in memory until the next entry. A new cluster that is forced from a
-    copy drops all entries behind that index. So this writes one more entry, which changes nothing. Source: etcd,
-    wal.Save and raft.MustSync; swarmkit, manager/state/raft/storage.go.
-
-    :param leader: node id.
-    """
-
-    rewrite(api, leader, deadline=deadline, host=api.host)
 
 
 def copy_raft(ctx: Context, ssh: Ssh) -> bytes:
@@ -242,17 +227,6 @@ class _LeaderUnreachable(ClusterError):
     """A swarm leader whose files cannot be read."""
 
 
-@dataclass(frozen=True)
-class BackupResult:
-    """The files of one backup.
-
-    :ivar files: one for Consul, one for the swarm.
-    """
-
-    cluster: str
-    files: tuple[Path, ...]
-
-
 def backup_folder(fleet: Fleet, cluster: str, root: Path) -> Path:
     """Return the folder of a cluster's backups; by default, one for each stack.
 
@@ -262,7 +236,7 @@ def backup_folder(fleet: Fleet, cluster: str, root: Path) -> Path:
     return root / named if named else fleet.data(root).backups
 
 
-def back_up(ctx: Context, cluster: str, folder: Path) -> BackupResult:
+def back_up(ctx: Context, cluster: str, folder: Path) -> tuple[Path, Path]:
     """Write the Consul snapshot and the leading manager's raft directory, encrypted, into `folder`.
 
     :raises ClusterError: Consul or the swarm has no leader. `metalswarm recover` may help.
@@ -275,7 +249,7 @@ def back_up(ctx: Context, cluster: str, folder: Path) -> BackupResult:
                 f"no reachable manager of {cluster} knows a leader",
                 next_step=quorum_lost(cluster),
             )
-        return BackupResult(cluster, (snapshot, _back_up_swarm(ctx, cluster, folder, *found)))
+        return snapshot, _back_up_swarm(ctx, cluster, folder, *found)
 
 
 def back_up_at_risk(ctx: Context, old: FleetPlan, new: FleetPlan, *, root: Path) -> tuple[str, ...]:
@@ -410,7 +384,10 @@ def _back_up_swarm(ctx: Context, cluster: str, folder: Path, api: DockerApi, vie
         if error.fault not in SILENT:
             raise
         raise _LeaderUnreachable(f"the leader of {cluster}, {host}, does not answer", seen=error.seen) from None
-    write_through(api, leader.id, deadline=ctx.run.deadline(ctx.fleet.deadlines.swarm))
+    # Raft keeps the index of the last committed entry in memory until the next entry. A new cluster that is forced from
+    # a copy drops all entries behind that index. So this writes one more entry, which changes nothing. Source: etcd,
+    # wal.Save and raft.MustSync; swarmkit, manager/state/raft/storage.go.
+    rewrite(api, leader.id, deadline=ctx.run.deadline(ctx.fleet.deadlines.swarm), host=api.host)
     label = _label(ctx, cluster, BackupKind.SWARM, host, view.swarm)
     key = api.unlock_key() if view.settings and view.settings.autolock else ""
     return write_backup(ctx, folder, label, join_swarm(key, copy_raft(ctx, ssh)))

@@ -67,7 +67,7 @@ def shrink_consul(ctx: Context, cluster: str, servers: Sequence[str], *, gone: S
     specs = {name: MemberSpec.of(ctx.fleet, name) for name in servers}
     links = {name: ctx.ssh.connect(ctx.access(name), deadline=deadline) for name in servers}
     peers = [
-        {"id": spec.node_id(spec.secrets(ctx)), "address": _address(spec.address), "non_voter": False}
+        {"id": spec.node_id(spec.secrets(ctx)), "address": with_port(spec.address, _RPC_PORT), "non_voter": False}
         for spec in specs.values()
     ]
     for name, ssh in links.items():
@@ -100,10 +100,6 @@ def shrink_consul(ctx: Context, cluster: str, servers: Sequence[str], *, gone: S
         for name in gone:
             limit = ctx.run.deadline(ctx.fleet.deadlines.consul)
             await_gone(MemberSpec.of(ctx.fleet, name), api, dead=True, deadline=limit)
-
-
-def _address(address: str) -> str:
-    return with_port(address, _RPC_PORT)
 
 
 def shrink_swarm(
@@ -223,7 +219,6 @@ class RecoveryResult:
     :ivar swarm: unchanged id of the swarm; empty if the swarm had its quorum.
     """
 
-    cluster: str
     swarm: str
     servers: tuple[str, ...]
     managers: tuple[str, ...]
@@ -258,7 +253,7 @@ def recover(ctx: Context, cluster: str, plan: Recovery, *, ask_key: Callable[[],
         managers = tuple(sorted({plan.founder, *plan.rejoin}))
     for name in plan.rejoin:
         rejoin(ctx, cluster, name, founder=plan.through)
-    return RecoveryResult(cluster, swarm, plan.servers, managers)
+    return RecoveryResult(swarm, plan.servers, managers)
 
 
 def _voting(view: View, names: list[str]) -> list[str]:

@@ -4,7 +4,6 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import islice
-from pathlib import Path
 from typing import Any
 from uuid import UUID
 
@@ -22,10 +21,10 @@ from metalswarm.bmc.redfish.identifiers import host_macs, macs_of, read_cards, t
 from metalswarm.bmc.redfish.systems import device_of, link_to, member_paths, systems_of
 from metalswarm.bmc.redfish.tls import Trust
 from metalswarm.bmc.rmcp.udp import Unreachable, resolve
-from metalswarm.commands.discover.match import Found, Machine
+from metalswarm.commands.discover.match import Found, Machine, ScanOptions
 from metalswarm.errors import BmcError, BmcFault, Cancelled, SettingsError
 from metalswarm.parallel import in_parallel
-from metalswarm.settings.access import BmcAddress, BmcProtocol, Jump
+from metalswarm.settings.access import BmcAddress, BmcProtocol
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.sections.limits import Limits
 from metalswarm.settings.values.identifiers import own_serial, same_serial, same_uuid
@@ -52,43 +51,6 @@ class Systems:
     @property
     def several(self) -> bool:
         return len(self.machines) + len(self.unshown) > 1
-
-
-def ask_redfish(
-    address: BmcAddress,
-    trust: Trust,
-    *,
-    credentials: Credentials,
-    budget: SessionLimits,
-    run: Run,
-    timeout: float,
-    ssh: SshSource | None = None,
-) -> Systems:
-    """Log in over Redfish and read every system of the BMC. Missing values stay empty.
-
-    :param trust: rule for the BMC's certificate; the password is sent only if it is trusted.
-    :param timeout: seconds to wait for an answer.
-    :raises BmcError: CERTIFICATE: nothing was sent. Others: the login failed, or no system could be read.
-    :raises SettingsError: the credential profile is missing.
-    :raises Cancelled: the run was cancelled.
-    """
-    try:
-        endpoint = resolve(address.address, address.port, route_to(address, ssh))
-    except Unreachable as error:
-        raise failure(address, BmcFault.UNREACHABLE, "its name cannot be resolved", seen=str(error)) from None
-    login = credentials.bmc(address.credentials)
-    with budget.hold(endpoint, address, run.deadline(_SESSION_SECONDS)):
-        deadline = run.deadline(_SECONDS)
-        http = Http(endpoint, address.address, address.host, trust, deadline)
-        connection = RedfishConnection(address, login, http, deadline, timeout=timeout, pace=RateLimit(_INTERVAL))
-        try:
-            root = connection.get(ROOT, public=True).json()
-            connection.sessions = link_to(root, "Links", "Sessions") or connection.sessions
-            return _ask_each(
-                connection, root, ids_of(islice(member_paths(connection, systems_of(root)), _MOST_SYSTEMS))
-            )
-        finally:
-            connection.close()
 
 
 def _ask_each(connection: RedfishConnection, root: Mapping[str, Any], paths: Mapping[str, str]) -> Systems:
@@ -164,32 +126,6 @@ def machine_of(
 
 # FRU data are read 16 bytes at a time.
 _IPMI_SECONDS = 60.0
-_SESSION_SECONDS = 3600.0
-
-
-def ask_ipmi(
-    address: BmcAddress,
-    *,
-    credentials: Credentials,
-    budget: SessionLimits,
-    run: Run,
-    timeout: float,
-    ssh: SshSource | None = None,
-) -> Machine:
-    """Log in over IPMI and read the machine's identity. Missing values stay empty.
-
-    :param timeout: seconds to wait for a login or an answer.
-    :raises BmcError: the login failed; a refused one is not repeated.
-    :raises SettingsError: the credential profile is missing.
-    :raises Cancelled: the run was cancelled.
-    """
-    with (
-        inspect_bmc(
-            address, credentials=credentials, budget=budget, lock_deadline=run.deadline(_SESSION_SECONDS), ssh=ssh
-        ) as held,
-        held.login(run.deadline(_IPMI_SECONDS), timeout=timeout) as opened,
-    ):
-        return _read_ipmi(opened)
 
 
 def _read_ipmi(opened: LoggedIn) -> Machine:
@@ -219,16 +155,12 @@ _MOST_CHARACTERS = 300
 
 def log_in(
     found: Sequence[Found],
-    profile: str,
+    options: ScanOptions,
     *,
     pins: Mapping[str, str],
-    ca: Path | None,
-    trust_shown: bool,
     credentials: Credentials,
     run: Run,
-    timeout: float,
-    jump: Jump | None = None,
-    ssh: SshSource | None = None,
+    ssh: SshSource | None,
 ) -> list[Found]:
     """Log in to all found BMCs and add their machines. A Redfish-only BMC gives one result for each system.
 
@@ -236,30 +168,23 @@ def log_in(
     After a refused login no other protocol is tried.
 
     :param pins: fingerprints from inventories, by address.
-    :param ca: PEM file of the authority; None for the system's authorities.
-    :param trust_shown: accept any certificate that is not pinned.
-    :param timeout: seconds to wait for a login or an answer.
     :raises SettingsError: the credential profile is missing.
     :raises Cancelled: the run was cancelled.
     """
     limits = Limits()
     budget = SessionLimits(sessions=limits.bmc_sessions, per_subnet=limits.bmc_per_subnet)
-    caller = _Caller(profile, pins, ca, trust_shown, credentials, budget, run, timeout, jump, ssh)
+    caller = _Caller(options, pins, credentials, budget, run, ssh)
     answers = in_parallel(lambda index: caller.ask(found[index]), range(len(found)), limit=64)
     return [system for systems in answers.values() for system in systems]
 
 
 @dataclass(frozen=True)
 class _Caller:
-    profile: str
+    options: ScanOptions
     pins: Mapping[str, str]
-    ca: Path | None
-    trust_shown: bool
     credentials: Credentials
     budget: SessionLimits
     run: Run
-    timeout: float
-    jump: Jump | None
     ssh: SshSource | None
 
     def ask(self, found: Found) -> list[Found]:
@@ -274,16 +199,8 @@ class _Caller:
     def _ask(self, found: Found) -> list[Found]:
         if not found.ipmi:
             return self._systems(found)
-        address = BmcAddress(found.address, found.address, found.port, BmcProtocol.IPMI, self.profile, jump=self.jump)
         try:
-            machine = ask_ipmi(
-                address,
-                credentials=self.credentials,
-                budget=self.budget,
-                run=self.run,
-                timeout=self.timeout,
-                ssh=self.ssh,
-            )
+            machine = self._over_ipmi(found)
         except BmcError as error:
             return [replace(found, trouble=_cause(found, error))]
         seen = replace(found, machine=machine)
@@ -323,23 +240,50 @@ class _Caller:
         machine = replace(machine, macs=fitting[0].macs)
         return replace(found, machine=machine, both=not systems.several, vouched=not self._trust(found).fingerprint)
 
+    def _over_ipmi(self, found: Found) -> Machine:
+        """Log in over IPMI and read the machine's identity. Missing values stay empty.
+
+        :raises BmcError: the login failed; a refused one is not repeated.
+        """
+        address, deadline = self._address(found, found.port, BmcProtocol.IPMI), self.run.deadline(_SESSION_SECONDS)
+        with (
+            inspect_bmc(
+                address, credentials=self.credentials, budget=self.budget, lock_deadline=deadline, ssh=self.ssh
+            ) as held,
+            held.login(self.run.deadline(_IPMI_SECONDS), timeout=self.options.login_timeout) as opened,
+        ):
+            return _read_ipmi(opened)
+
     def _over_redfish(self, found: Found) -> Systems:
-        address = BmcAddress(
-            found.address, found.address, found.redfish_port, BmcProtocol.REDFISH, self.profile, jump=self.jump
-        )
-        return ask_redfish(
-            address,
-            self._trust(found),
-            credentials=self.credentials,
-            budget=self.budget,
-            run=self.run,
-            timeout=self.timeout,
-            ssh=self.ssh,
-        )
+        """Log in over Redfish and read every system of the BMC. Missing values stay empty.
+
+        :raises BmcError: CERTIFICATE: nothing was sent. Others: the login failed, or no system could be read.
+        """
+        address, trust = self._address(found, found.redfish_port, BmcProtocol.REDFISH), self._trust(found)
+        try:
+            endpoint = resolve(address.address, address.port, route_to(address, self.ssh))
+        except Unreachable as error:
+            raise failure(address, BmcFault.UNREACHABLE, "its name cannot be resolved", seen=str(error)) from None
+        login = self.credentials.bmc(address.credentials)
+        with self.budget.hold(endpoint, address, self.run.deadline(_SESSION_SECONDS)):
+            deadline = self.run.deadline(_SECONDS)
+            http = Http(endpoint, address.address, address.host, trust, deadline)
+            timeout = self.options.login_timeout
+            connection = RedfishConnection(address, login, http, deadline, timeout=timeout, pace=RateLimit(_INTERVAL))
+            try:
+                root = connection.get(ROOT, public=True).json()
+                connection.sessions = link_to(root, "Links", "Sessions") or connection.sessions
+                paths = ids_of(islice(member_paths(connection, systems_of(root)), _MOST_SYSTEMS))
+                return _ask_each(connection, root, paths)
+            finally:
+                connection.close()
+
+    def _address(self, found: Found, port: int, protocol: BmcProtocol) -> BmcAddress:
+        return BmcAddress(found.address, found.address, port, protocol, self.options.profile, jump=self.options.jump)
 
     def _trust(self, found: Found) -> Trust:
-        shown = found.redfish.fingerprint if found.redfish and self.trust_shown else ""
-        return Trust(self.pins.get(found.address) or shown, self.ca)
+        shown = found.redfish.fingerprint if found.redfish and self.options.trust_shown else ""
+        return Trust(self.pins.get(found.address) or shown, self.options.ca)
 
 
 def _same(one: Machine, other: Machine) -> bool:

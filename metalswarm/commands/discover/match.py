@@ -1,12 +1,39 @@
 """Comparison of found machines with the inventory, by serial number or UUID and never by address. No I/O."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from enum import StrEnum
+from pathlib import Path
 from typing import Any
 
-from metalswarm.settings.access import BmcAddress, BmcProtocol
+from metalswarm.settings.access import BmcAddress, BmcProtocol, Jump
 from metalswarm.settings.values.identifiers import same_serial, same_uuid, serial_key, uuid_key
+
+
+@dataclass(frozen=True)
+class ScanOptions:
+    """Options of a scan.
+
+    :ivar profile: credential profile for logins; empty for no login.
+    :ivar redfish_port: 0 to skip Redfish.
+    :ivar rate: pings, and new connections, each second.
+    :ivar timeout: seconds to wait after the last ping.
+    :ivar login_timeout: seconds to wait for a login or an answer in a session.
+    :ivar ca: PEM file of the authority for Redfish certificates; None for the system's authorities.
+    :ivar trust_shown: log in over Redfish even if no authority has signed the certificate.
+    :ivar jump, jump_name: jump host from which to scan, and its name in the inventory.
+    """
+
+    profile: str = ""
+    port: int = 623
+    redfish_port: int = 443
+    rate: float = 500.0
+    timeout: float = 1.0
+    login_timeout: float = 15.0
+    ca: Path | None = None
+    trust_shown: bool = False
+    jump: Jump | None = None
+    jump_name: str = ""
 
 
 @dataclass(frozen=True)
@@ -20,14 +47,6 @@ class RedfishRoot:
     vendor: str = ""
     product: str = ""
     fingerprint: str = ""
-
-    def to_dict(self) -> dict[str, Any]:
-        return {
-            "version": self.version,
-            "vendor": self.vendor,
-            "product": self.product,
-            "fingerprint": self.fingerprint,
-        }
 
 
 @dataclass(frozen=True)
@@ -136,7 +155,7 @@ class Found:
         return {
             "address": self.address,
             "ipmi": self.ipmi,
-            "redfish": self.redfish.to_dict() if self.redfish else None,
+            "redfish": asdict(self.redfish) if self.redfish else None,
             "machine": self.machine.to_dict() if self.machine else None,
             "trouble": self.trouble,
             "system": self.system,

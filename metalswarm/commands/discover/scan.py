@@ -8,7 +8,6 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
-from pathlib import Path
 from typing import Any
 
 from metalswarm.bmc.detect import CAPABILITIES_PROBE
@@ -20,10 +19,10 @@ from metalswarm.bmc.redfish.tls import AnyCertificate, fingerprint_of, unverifie
 from metalswarm.bmc.rmcp.packets import FrameRejected, Pong, decode_pong, decode_sessionless, encode_ping
 from metalswarm.bmc.rmcp.udp import Route, UdpWire, Unreachable, resolve
 from metalswarm.commands.discover.identify import log_in
-from metalswarm.commands.discover.match import Found, Known, Match, RedfishRoot, match
+from metalswarm.commands.discover.match import Found, Known, Match, RedfishRoot, ScanOptions, match
 from metalswarm.errors import BmcError, Cancelled, InputError
 from metalswarm.parallel import in_parallel
-from metalswarm.settings.access import Jump
+from metalswarm.settings.checking.networks import parse_address
 from metalswarm.settings.secrets.credentials import Credentials
 from metalswarm.settings.spec import HostFacts
 from metalswarm.wait import Deadline, Run
@@ -230,32 +229,6 @@ def _take(ready: socket.socket, asked: frozenset[str], port: int, found: Sweep) 
 
 
 @dataclass(frozen=True)
-class ScanOptions:
-    """Options of a scan.
-
-    :ivar profile: credential profile for logins; empty for no login.
-    :ivar redfish_port: 0 to skip Redfish.
-    :ivar rate: pings, and new connections, each second.
-    :ivar timeout: seconds to wait after the last ping.
-    :ivar login_timeout: seconds to wait for a login or an answer in a session.
-    :ivar ca: PEM file of the authority for Redfish certificates; None for the system's authorities.
-    :ivar trust_shown: log in over Redfish even if no authority has signed the certificate.
-    :ivar jump, jump_name: jump host from which to scan, and its name in the inventory.
-    """
-
-    profile: str = ""
-    port: int = 623
-    redfish_port: int = 443
-    rate: float = 500.0
-    timeout: float = 1.0
-    login_timeout: float = 15.0
-    ca: Path | None = None
-    trust_shown: bool = False
-    jump: Jump | None = None
-    jump_name: str = ""
-
-
-@dataclass(frozen=True)
 class Discovery:
     """Result of a scan.
 
@@ -325,18 +298,8 @@ def discover(
     ]
     if spec.profile:
         run.progress(f"logging in to {len(found)} BMCs")
-        found = log_in(
-            found,
-            spec.profile,
-            pins={address: each.fingerprint for each in known if each.fingerprint for address in each.bmc_addresses},
-            ca=spec.ca,
-            trust_shown=spec.trust_shown,
-            credentials=credentials,
-            run=run,
-            timeout=spec.login_timeout,
-            jump=spec.jump,
-            ssh=ssh,
-        )
+        pins = {address: each.fingerprint for each in known if each.fingerprint for address in each.bmc_addresses}
+        found = log_in(found, spec, pins=pins, credentials=credentials, run=run, ssh=ssh)
     return Discovery(match(found, known), len(addresses), pinged.sent, tuple(known))
 
 
@@ -361,10 +324,8 @@ def known_hosts(facts: Mapping[str, HostFacts], files: Mapping[str, str]) -> tup
 
 
 def _addresses(name: str) -> tuple[str, ...]:
-    try:
-        return (str(ip_address(name)),)
-    except ValueError:
-        pass
+    if address := parse_address(name):
+        return (str(address),)
     try:
         answers = socket.getaddrinfo(name, None, type=socket.SOCK_DGRAM)
     except OSError:

@@ -46,15 +46,12 @@ def add_entries(text: str, lines: Sequence[str], *, file: str) -> str:
     """
     if not lines:
         return text
-    root = _root(text, file)
-    hosts = child(root, "hosts") if root is not None else None
+    hosts = _hosts(text, file)
     if hosts is None:
         gap = "" if not text or text.endswith("\n") else "\n"
         return f"{text}{gap}hosts:\n" + "".join(f"{_INDENT}{line}\n" for line in lines)
-    if isinstance(hosts, yaml.MappingNode) and not hosts.value:
-        block = "".join(f"\n{_INDENT}{line}" for line in lines)
-        return text[: hosts.start_mark.index].rstrip(" ") + block + text[hosts.end_mark.index :]
-    if isinstance(hosts, yaml.ScalarNode) and hosts.value in ("", "~", "null"):
+    is_empty_map = isinstance(hosts, yaml.MappingNode) and not hosts.value
+    if is_empty_map or (isinstance(hosts, yaml.ScalarNode) and hosts.value in ("", "~", "null")):
         block = "".join(f"\n{_INDENT}{line}" for line in lines)
         return text[: hosts.start_mark.index].rstrip(" ") + block + text[hosts.end_mark.index :]
     if not isinstance(hosts, yaml.MappingNode) or hosts.flow_style:
@@ -69,10 +66,8 @@ def move_bmc(text: str, host: str, address: str, *, file: str, instead: str = ""
     :param system: Id of the system at the new address; empty if unknown.
     :raises SettingsError: address or system are not written in the host's own entry, or the new system is unknown.
     """
-    root = _root(text, file)
-    hosts = child(root, "hosts") if root is not None else None
-    entry = child(hosts, host) if isinstance(hosts, yaml.MappingNode) else None
-    bmc = child(entry, "bmc") if isinstance(entry, yaml.MappingNode) else None
+    entry = child(_hosts(text, file), host)
+    bmc = child(entry, "bmc")
     place = child(bmc, "address") if isinstance(bmc, yaml.MappingNode) else bmc
     slot = child(bmc, "system")
     merged = slot is None and child(bmc, "<<") is not None
@@ -109,7 +104,7 @@ def _is_own(node: yaml.Node | None, entry: yaml.Node | None) -> bool:
     )
 
 
-def _root(text: str, file: str) -> yaml.MappingNode | None:
+def _hosts(text: str, file: str) -> yaml.Node | None:
     try:
         node = yaml.compose(text, Loader=yaml.SafeLoader)
     except yaml.YAMLError as error:
@@ -118,7 +113,7 @@ def _root(text: str, file: str) -> yaml.MappingNode | None:
         return None
     if not isinstance(node, yaml.MappingNode) or node.flow_style:
         raise SettingsError([f"{file}: does not hold a block map at the top; allowed: an inventory file"])
-    return node
+    return child(node, "hosts")
 
 
 @dataclass(frozen=True)

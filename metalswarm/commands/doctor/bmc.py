@@ -57,8 +57,7 @@ def _reach_trouble(seen: BmcStatus) -> MetalError | None:
     if seen.opened or not seen.logins:
         return None
     trouble = seen.logins[0].trouble
-    talks = seen.pong is not None or seen.capabilities is not None
-    return trouble if fault_of(trouble) in (BmcFault.UNREACHABLE, BmcFault.TIMEOUT) and not talks else None
+    return trouble if fault_of(trouble) in (BmcFault.UNREACHABLE, BmcFault.TIMEOUT) and not seen.talks else None
 
 
 def _silent_suites(seen: BmcStatus) -> dict[int, float]:

@@ -144,7 +144,7 @@ def _probe_ipmi(held: BmcInspection, deadline: Deadline) -> BmcStatus:
     try:
         with held.probe_before_login(deadline) as probe:
             seen = BmcStatus(pong=probe.ping(), capabilities=probe.capabilities())
-            if seen.pong is not None or seen.capabilities is not None:
+            if seen.talks:
                 seen = replace(seen, offered=probe.cipher_suites(), accepts_cipher_0=probe.opens(SUITE_0))
     except Unreachable as error:
         closed = failure(held.address, BmcFault.UNREACHABLE, "does not answer", seen=str(error))
@@ -156,9 +156,7 @@ def _inspect(
     seen: BmcStatus, held: BmcInspection, deadline: Deadline, timeout: float, check_mailbox: _MailboxCheck
 ) -> BmcStatus:
     """Log in with the built-in IPMI client, once with each cipher suite."""
-    talks = seen.pong is not None or seen.capabilities is not None
-    limit = timeout if talks else min(timeout, _SILENT_SECONDS)
-    first = Login(None)
+    limit = timeout if seen.talks else min(timeout, _SILENT_SECONDS)
     try:
         with held.login(deadline, timeout=limit) as opened:
             first = _login(opened)
@@ -353,7 +351,7 @@ def examine(ctx: Context, names: Sequence[str] = ()) -> Report:
     :raises InputError: a name is not in the inventory.
     :raises Cancelled: the run was cancelled.
     """
-    hosts = named(ctx, names)
+    hosts = named_hosts(ctx.fleet, names) if names else tuple(ctx.fleet.hosts.values())
     limits = ctx.fleet.limits
     budget = SessionLimits(sessions=limits.bmc_sessions, per_subnet=limits.bmc_per_subnet)
     by_name = {facts.name: facts for facts in hosts}
@@ -362,14 +360,6 @@ def examine(ctx: Context, names: Sequence[str] = ()) -> Report:
     for name, finding in version_findings({name: state.bmc for name, state in seen.items()}):
         compared[name].append(finding)
     return Report({facts.name: judge(_machine(ctx, facts), seen[facts.name], compared[facts.name]) for facts in hosts})
-
-
-def named(ctx: Context, names: Sequence[str]) -> tuple[HostFacts, ...]:
-    """Return the hosts with these names, without duplicates.
-
-    :raises InputError: with all names that are not in the inventory.
-    """
-    return named_hosts(ctx.fleet, names) if names else tuple(ctx.fleet.hosts.values())
 
 
 def _machine(ctx: Context, facts: HostFacts) -> Machine:

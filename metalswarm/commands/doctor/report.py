@@ -87,6 +87,10 @@ class BmcStatus:
     media_trouble: MetalError | None = None
 
     @property
+    def talks(self) -> bool:
+        return self.pong is not None or self.capabilities is not None
+
+    @property
     def opened(self) -> tuple[Login, ...]:
         return tuple(login for login in self.logins if login.trouble is None)
 

@@ -8,6 +8,8 @@ from collections.abc import Iterator, Sequence
 from io import BytesIO, StringIO
 from itertools import islice
 
+lazy from python_calamine import CalamineError, CalamineWorkbook, SheetTypeEnum, SheetVisibleEnum
+
 from metalswarm.commands.importers.columns import Field, Named, field_of
 from metalswarm.commands.importers.rows import Row, ServerList, text_of
 from metalswarm.errors import InputError
@@ -102,9 +104,6 @@ def read_workbook(content: bytes, file: str, named: Named | None = None) -> Serv
     :param file: its name, for messages.
     :raises InputError: it cannot be read, or no sheet has titles.
     """
-    # Imported here, because few lists are workbooks.
-    from python_calamine import CalamineError, CalamineWorkbook, SheetTypeEnum, SheetVisibleEnum
-
     if zipfile.is_zipfile(BytesIO(content)):
         with zipfile.ZipFile(BytesIO(content)) as archive:
             if sum(part.file_size for part in archive.infolist()) > _LARGEST_WORKBOOK:

@@ -24,7 +24,6 @@ COLUMNS = (*LAYERS, "hardware")
 
 # Rows of the time line. The others were faster.
 _MOST_ROWS = 24
-# Days until the end of a certificate after which it is a finding. An update renews it earlier.
 _TICKS = (1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200)
 
 

@@ -1,11 +1,10 @@
 """Lines of a preview about changed settings that no resource has as an input, such as a deadline or a pool's name."""
 
 import re
-from collections.abc import Iterator, Mapping
-from typing import Any
+from collections.abc import Iterator
 
 from metalswarm.cluster.preview import names_in_short
-from metalswarm.commands.review.report import Settings
+from metalswarm.commands.review.report import Settings, flat_settings
 from metalswarm.settings.codec import plain_values
 from metalswarm.settings.secrets.seeds import split_number
 from metalswarm.settings.sections.requirements import spell_size
@@ -54,7 +53,7 @@ def _without(fleet: Fleet, names: set[str]) -> Settings:
 
 
 def _changed_settings(before: Settings, after: Settings, *, alone: bool) -> Iterator[str]:
-    old, new = dict(_leaves(before)), dict(_leaves(after))
+    old, new = (dict(flat_settings(side, floats="g")) for side in (before, after))
     found: dict[tuple[str, str, str], list[str]] = {}
     for path in sorted({*old, *new}):
         was, will = old.get(path, ""), new.get(path, "")
@@ -92,16 +91,3 @@ def _is_quiet(path: str, before: Settings, after: Settings) -> bool:
         if _OF_A_SPARE.match(path):
             return will["cluster"] is None
     return bool(_QUIET.match(path))
-
-
-def _leaves(value: Any, path: str = "") -> Iterator[tuple[str, str]]:
-    if isinstance(value, Mapping):
-        for key, member in value.items():
-            yield from _leaves(member, f"{path}.{key}" if path else str(key))
-    elif isinstance(value, list):
-        yield path, ", ".join(map(str, value))
-    elif value is not None:
-        yield (
-            path,
-            str(value).lower() if isinstance(value, bool) else f"{value:g}" if type(value) is float else str(value),
-        )

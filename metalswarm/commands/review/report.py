@@ -68,7 +68,7 @@ def changed_settings(last: Settings, now: Settings) -> dict[str, dict[str, tuple
     found = {}
     before, after = last.get("hosts", {}), now["hosts"]
     for host in {**before, **after}:
-        old, new = (dict(_flat(values)) for values in _compared(last, now, before.get(host), after.get(host)))
+        old, new = (dict(flat_settings(values)) for values in _compared(last, now, before.get(host), after.get(host)))
         keys = dict.fromkeys([*old, *new])
         changed = {key: (old.get(key, ""), new.get(key, "")) for key in keys if old.get(key, "") != new.get(key, "")}
         if changed:
@@ -129,11 +129,17 @@ def _own(settings: Settings, host: Settings) -> dict[str, Any]:
     return own
 
 
-def _flat(value: Any, path: str = "") -> Iterator[tuple[str, str]]:
+def flat_settings(value: Any, path: str = "", *, floats: str = "") -> Iterator[tuple[str, str]]:
+    """Yield the path and the text of each setting.
+
+    :param floats: format of floating-point numbers outside lists.
+    """
     if isinstance(value, Mapping):
         for key, member in value.items():
-            yield from _flat(member, f"{path}.{key}" if path else str(key))
+            yield from flat_settings(member, f"{path}.{key}" if path else str(key), floats=floats)
     elif isinstance(value, list):
         yield path, ", ".join(map(str, value))
+    elif type(value) is float:
+        yield path, format(value, floats)
     elif value is not None:
         yield path, json.dumps(value) if isinstance(value, bool) else str(value)

@@ -1,21 +1,24 @@
 """Results of `metalswarm status` for each host and for the fleet."""
 
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any
 
+from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.verdict import Check
 from metalswarm.commands.status.stacks import StackStatus
-from metalswarm.commands.status.upkeep import merged
+from metalswarm.docker.spec import EngineStatus, describe_fixes
 from metalswarm.features.status import FeatureStatus
-from metalswarm.model.finding import Cure, Finding, Severity
-from metalswarm.pki.expiry import Expiry
+from metalswarm.model.finding import REFRESH, Cure, Finding, Run, Severity
+from metalswarm.pki.expiry import Expiry, expiry_findings
+from metalswarm.settings.validate import natural
 from metalswarm.swarm.health.checkup import Checkup, with_conditions
 from metalswarm.volumes.inspecting.status import VolumeStatus
 
 LAYERS = ("power", "ready", "engine", "consul", "swarm", "manager")
 NOT_ASKED = Check("-", None)
+_INSTALL = Cure(t"run {REFRESH}, which installs them and restarts Docker Engine on each affected host in turn")
 
 LABELS = {"manager": "container manager"}
 """Names of layers for a person, to whom "manager" alone means a Swarm manager."""
@@ -171,7 +174,7 @@ class Findings:
     @property
     def upkeep(self) -> tuple[Finding, ...]:
         """Certificates that expire soon, and pending fixes. A running update may be about to cure them."""
-        return () if self.updating else tuple(merged({name: host.upkeep for name, host in self.hosts.items()}))
+        return () if self.updating else tuple(_merged({name: host.upkeep for name, host in self.hosts.items()}))
 
     @property
     def conditions(self) -> list[Checkup]:
@@ -191,3 +194,26 @@ class Findings:
     def fleet_faults(self) -> tuple[Finding, ...]:
         """All faults that are not those of one host's layers."""
         return (*self.problems, *self.strangers, *self.upkeep)
+
+
+def upkeep_of(host: str, expiries: tuple[Expiry, ...], engine: EngineStatus | None) -> Iterator[Finding]:
+    """Yield a host's certificates that expire soon, and its pending fixes of Docker. The texts do not name the host."""
+    yield from expiry_findings(expiries, Severity.WARNING).values()
+    if engine and engine.fixes:
+        text = f"fixes of Docker's packages are pending: {describe_fixes(engine.fixes)}"
+        yield Finding.warning("fixes-pending", f"host {host}", text, _INSTALL)
+    if engine and engine.fixes_unknown:
+        text = f"pending fixes of Docker's packages are unknown: {engine.fixes_unknown}"
+        refresh = Run.on_host(host, "if command -v apt-get; then apt-get update; else dnf makecache; fi")
+        yield Finding.warning("fixes-unknown", f"host {host}", text, Cure("run ", refresh))
+
+
+def _merged(by_host: Mapping[str, tuple[Finding, ...]]) -> Iterator[Finding]:
+    """Yield one fault of the fleet for all hosts that have the same warning."""
+    hosts: dict[Finding, list[str]] = {}
+    for name in sorted(by_host, key=natural):
+        for warning in by_host[name]:
+            hosts.setdefault(replace(warning, subject=""), []).append(name)
+    for warning, names in hosts.items():
+        subject = f"host{'s' * (len(names) > 1)} {', '.join(names)}"
+        yield Finding.fault(warning.code, subject, f"{names_in_short(names)}: {warning.text}", warning.cure)

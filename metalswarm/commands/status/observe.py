@@ -18,9 +18,8 @@ from metalswarm.commands.status.ask_host import (
 )
 from metalswarm.commands.status.checkups import read_all_checkups
 from metalswarm.commands.status.evicted import running_check
-from metalswarm.commands.status.findings import NOT_ASKED, Code, HostStatus, faulty
+from metalswarm.commands.status.findings import NOT_ASKED, Code, HostStatus, faulty, upkeep_of
 from metalswarm.commands.status.hardware import QUICK_SECONDS, complete_health
-from metalswarm.commands.status.host_certificates import accepting_check, expired_check
 from metalswarm.commands.status.last_update import DeployedService
 from metalswarm.commands.status.next_step import lost_majority
 from metalswarm.commands.status.overlay import find_cut_off, without_overlay
@@ -28,6 +27,7 @@ from metalswarm.commands.status.parallel import ask_all
 from metalswarm.commands.status.portainer import PortainerStatus, observe_portainer
 from metalswarm.commands.status.report import (
     FleetStatus,
+    accepting_check,
     consul_check,
     engine_check,
     locked_check,
@@ -38,7 +38,6 @@ from metalswarm.commands.status.report import (
 )
 from metalswarm.commands.status.stacks import StackStatus, compare_stacks
 from metalswarm.commands.status.strangers import fixed_settings, unknown_members, unknown_nodes
-from metalswarm.commands.status.upkeep import upkeep_of
 from metalswarm.compose.stacks import stack_names
 from metalswarm.consul.connect import leader_api
 from metalswarm.consul.spec import MemberSpec
@@ -358,7 +357,10 @@ def _observe_host(host: HostSpec, own: HostAnswers, cluster: _ClusterAnswers) ->
     engine_status = own.engine.value if own.engine else None
     engine_end = engine_status.not_after if engine_status else None
     expiries = expiries_of(host, datetime.now(UTC), engine=engine_end, consul=own.consul_end)
-    expired = {layer: expired_check(fault) for layer, fault in expiry_findings(expiries, Severity.FAULT).items()}
+    expired = {
+        layer: Check("certificate expired", False, fault.text, fault.next_step())
+        for layer, fault in expiry_findings(expiries, Severity.FAULT).items()
+    }
     if engine.good:
         engine = expired.get("engine", engine)
     consul = expired.get("consul") or _advised(consul_check(host, member, members.why, own.consul), members)

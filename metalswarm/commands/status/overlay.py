@@ -5,9 +5,9 @@ from collections.abc import Mapping, Sequence
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.verdict import Check
 from metalswarm.commands.doctor.overlay import probe_overlay
+from metalswarm.commands.status.ask_host import try_ask
 from metalswarm.commands.status.findings import Code, faulty
 from metalswarm.context import Context
-from metalswarm.errors import Cancelled, MetalError
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.spec import ClusterSpec
 
@@ -24,12 +24,7 @@ def find_cut_off(ctx: Context, cluster: ClusterSpec, hosts: Sequence[str]) -> di
     }
 
     def probe(pair: _Pair) -> bool | None:
-        try:
-            return probe_overlay(ctx, cluster, *pair)
-        except Cancelled:
-            raise
-        except MetalError:
-            return None
+        return try_ask(lambda: probe_overlay(ctx, cluster, *pair)).value
 
     return cut_off({pair: works for pair, works in in_parallel(probe, sorted(pairs)).items() if works is not None})
 

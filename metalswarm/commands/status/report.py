@@ -11,14 +11,14 @@ from metalswarm.commands.status.findings import NOT_ASKED, Code, Findings, fault
 from metalswarm.commands.status.next_step import choose_next_step
 from metalswarm.consul.state import CatalogMember
 from metalswarm.docker.packet_filter import no_forwarding
-from metalswarm.docker.spec import EngineStatus
+from metalswarm.docker.spec import ACCEPTS_HOSTS, EngineStatus
 from metalswarm.errors import BmcError, BmcFault, MetalError, SettingsError
 from metalswarm.host.service import UnitState
 from metalswarm.host.spec import ReadyStatus
 from metalswarm.masking import masked_output
 from metalswarm.model.checks import check_node
 from metalswarm.model.facts import NodeFacts
-from metalswarm.model.finding import Cure, Finding, Severity
+from metalswarm.model.finding import Cure, Edit, Finding, Severity
 from metalswarm.model.node import Node, Role
 from metalswarm.settings.spec import EngineRule, HostSpec, PowerState, Purpose
 
@@ -147,6 +147,12 @@ def engine_check(host: HostSpec, seen: EngineStatus | None, why: str = "") -> Ch
             "run `pulumi up --refresh`, which excludes them without a restart",
         )
     return Check(seen.version, True) if seen.version else Check(Code.SILENT, False, "does not answer")
+
+
+def accepting_check(host: HostSpec, version: str) -> Check:
+    """Describe an engine that accepts the certificates of hosts. An update restarts it, unless it is kept."""
+    edit = str(Edit(f"pools.{host.pool}.engine", None)) if host.engine is EngineRule.KEEP else ""
+    return faulty(version, Code.ACCEPTS_HOSTS, ACCEPTS_HOSTS, edit)
 
 
 def consul_check(host: HostSpec, member: CatalogMember | None, why: str = "", unit: UnitState | None = None) -> Check:

@@ -11,8 +11,8 @@ import typer
 from metalswarm.errors import SettingsError
 from metalswarm.local.local_files import write_file
 from metalswarm.paths import is_file, path_exists
-from metalswarm.project.backend_url import backend_url, read_pulumi_file
-from metalswarm.project.pulumi_cli import PASSPHRASE_FILE, ask_pulumi, set_passphrase, typed_in
+from metalswarm.project.backend_url import backend_url
+from metalswarm.project.pulumi_cli import PASSPHRASE_FILE, ask_pulumi, read_pulumi_file, set_passphrase, typed_in
 from metalswarm.project.stack import Stack
 
 _VALUE, _FILE = "PULUMI_CONFIG_PASSPHRASE", "PULUMI_CONFIG_PASSPHRASE_FILE"

@@ -1,7 +1,8 @@
 """The order of the steps, from written files to a stack that is ready for `pulumi up`."""
 
 import subprocess
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
 
 import typer
 
@@ -11,13 +12,13 @@ from metalswarm.project.official_compose import provide_compose
 from metalswarm.project.pulumi_cli import typed_in
 from metalswarm.project.setup.backend import ensure_stack
 from metalswarm.project.setup.bmcs import check_bmcs
-from metalswarm.project.setup.host_keys import record_host_keys
 from metalswarm.project.setup.ssh import Key, choose_key
 from metalswarm.project.setup.stack_secrets import ensure_secrets
 from metalswarm.project.stack import Stack
 from metalswarm.settings.access import Access
 from metalswarm.settings.secrets.credentials import secret_names
 from metalswarm.settings.spec import Fleet
+from metalswarm.settings.writing.edit import change_values, has_value
 
 
 def set_up(
@@ -83,3 +84,20 @@ def _run(stack: Stack, commands: Sequence[str]) -> None:
                 seen=f"exit code {code} of the command above",
                 next_step=f"correct the cause in its output, and run `{rest}`",
             )
+
+
+def record_host_keys(
+    fleet: Fleet, seen: Mapping[tuple[str, int], str], root: Path, inventories: Sequence[str]
+) -> Iterator[str]:
+    """Set `host_key` of the hosts that keep their systems. Yield a line for each changed file.
+
+    :param seen: keys by address and port.
+    """
+    accesses = (host.access for host in fleet.hosts.values() if not (host.generation or host.access.host_key))
+    keys = {one.host: key for one in accesses if not one.jump and (key := seen.get((one.login_address, one.port)))}
+    for file in inventories:
+        text = (root / file).read_text(encoding="utf-8")
+        if names := [name for name in keys if has_value(text, ("hosts", name))]:
+            changes: dict[tuple[str, ...], str] = {("hosts", name, "host_key"): keys[name] for name in names}
+            (root / file).write_text(change_values(text, changes, file=file), encoding="utf-8")
+            yield f"stored the SSH host keys of {', '.join(names)} in {file}"

@@ -11,7 +11,6 @@ from typer.testing import CliRunner
 from metalswarm.cli import context as context_module
 from metalswarm.cli.context import context_meta, docker_line, other_access, store_paths, write_private
 from metalswarm.errors import InputError, MetalError
-from metalswarm.features.closed_ports import workstation
 from metalswarm.settings.secrets.credentials import Credentials
 from tests.unit.small_fleet import document, small_fleet
 
@@ -49,7 +48,7 @@ def create(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., str
         context_module, "open_stack", lambda stack: (replace(fleet, owner=f"shop/{stack}"), credentials)
     )
     monkeypatch.setattr(context_module, "_endpoint", lambda *given: ("tcp://10.0.0.1:2475", True))
-    monkeypatch.setattr(context_module, "_accepts", lambda *given: True)
+    monkeypatch.setattr(context_module, "accepts_connections", lambda *given: True)
     monkeypatch.setattr(context_module, "_times_out", lambda *given: False)
 
     def create(stack: str, *options: str) -> str:
@@ -67,10 +66,10 @@ def test_the_host_of_a_console_admits_the_workstation_although_it_is_a_worker(tm
     blue |= {"managers": ["n1"], "manager": (manager or blue["manager"]) | {"nodes": ["n2"]}}
     fleet = small_fleet(tmp_path, wanted)
     monkeypatch.setattr(context_module, "_times_out", lambda address, port: port in (8000, 9443))
-    monkeypatch.setattr("metalswarm.project.stack.Stack", lambda name: None)
-    monkeypatch.setattr("metalswarm.project.stack.open_context", lambda *given: nullcontext())
-    monkeypatch.setattr("metalswarm.cli.interrupt.begin_run", lambda: None)
-    monkeypatch.setattr(workstation, "admit_workstation", lambda ctx, hosts: admitted.extend(hosts))
+    monkeypatch.setattr(context_module, "Stack", lambda name: None)
+    monkeypatch.setattr(context_module, "open_context", lambda *given: nullcontext())
+    monkeypatch.setattr(context_module, "begin_run", lambda: None)
+    monkeypatch.setattr(context_module, "admit_workstation", lambda ctx, hosts: admitted.extend(hosts))
     context_module._admit(fleet, Credentials.from_config({}, {}), fleet.clusters["blue"], None)
     assert admitted == ["n2"]
 

@@ -10,7 +10,6 @@ from typer.testing import CliRunner
 from metalswarm import context as context_module
 from metalswarm.cli import doctor
 from metalswarm.cluster.verdict import Check
-from metalswarm.commands.doctor import examine as room
 from metalswarm.commands.doctor.report import CHECKS, Examination, Report
 from metalswarm.errors import SettingsError
 from metalswarm.model.finding import Cure, Finding
@@ -44,7 +43,7 @@ def asked(monkeypatch, tmp_path):
         monkeypatch.setattr(
             context_module.Context, "open", lambda *args, folder, **more: contextlib.nullcontext("the site")
         )
-        monkeypatch.setattr(room, "examine", examine)
+        monkeypatch.setattr(doctor, "examine", examine)
         return seen
 
     yield answer

@@ -107,7 +107,7 @@ def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
     monkeypatch.setattr(Context, "open", stop)
     monkeypatch.setattr("metalswarm.commands.discover.scan.discover", stop)
-    monkeypatch.setattr("metalswarm.cli.context._accepts", lambda *_: True)
+    monkeypatch.setattr("metalswarm.cli.context.accepts_connections", lambda *_: True)
     monkeypatch.setattr("metalswarm.cli.context._times_out", lambda *_: False)
     monkeypatch.setattr("metalswarm.cli.context._endpoint", lambda *_: ("tcp://10.0.0.1:2475", True))
     for name in ("up", "down", "status", "host"):

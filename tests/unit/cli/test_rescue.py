@@ -6,12 +6,11 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
-import metalswarm.commands.cluster_backup.backup
 import metalswarm.commands.cluster_backup.recover
 import metalswarm.commands.cluster_backup.restore
 import metalswarm.project.stack
 from metalswarm.cli.main import app
-from metalswarm.commands.cluster_backup.backup import BackupKind, BackupResult, Label, seal
+from metalswarm.commands.cluster_backup.backup import BackupKind, Label, seal
 from metalswarm.commands.cluster_backup.plan import Recovery, RecoveryState, Voter
 from metalswarm.commands.cluster_backup.recover import RecoveryResult
 from metalswarm.commands.cluster_backup.restore import Restore
@@ -39,11 +38,11 @@ def done(monkeypatch: pytest.MonkeyPatch) -> list[Recovery]:
 
     def carry_out(ctx, cluster, plan, ask_key):
         plans.append(plan)
-        return RecoveryResult(cluster, "swarm1", ("n1",), ("n1",))
+        return RecoveryResult("swarm1", ("n1",), ("n1",))
 
     sight = RecoveryState((ALIVE, DEAD, Voter("n3", manager=True, server=True, answers=False)), (), False, "blue")
-    monkeypatch.setattr(metalswarm.commands.cluster_backup.recover, "observe_recovery", lambda ctx, cluster: sight)
-    monkeypatch.setattr(metalswarm.commands.cluster_backup.recover, "recover", carry_out)
+    monkeypatch.setattr("metalswarm.cli.recover.observe_recovery", lambda ctx, cluster: sight)
+    monkeypatch.setattr("metalswarm.cli.recover.carry_out", carry_out)
     return plans
 
 
@@ -89,9 +88,9 @@ def test_backup_writes_where_the_settings_say_or_where_it_is_told(
 
     def back_up(ctx, cluster, folder):
         folders.append(folder)
-        return BackupResult(cluster, (folder / "a.backup",))
+        return (folder / "a.backup",)
 
-    monkeypatch.setattr(metalswarm.commands.cluster_backup.backup, "back_up", back_up)
+    monkeypatch.setattr("metalswarm.cli.backup.back_up", back_up)
     code, said, _ = run("backup", "blue")
     assert (code, said.strip()) == (0, str(tmp_path / ".metalswarm/backups/shop.prod/a.backup"))
     run("backup", "blue", "--to", "elsewhere")
@@ -100,9 +99,7 @@ def test_backup_writes_where_the_settings_say_or_where_it_is_told(
 
 def test_restore_shows_what_the_file_is_and_asks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     put: list[str] = []
-    monkeypatch.setattr(
-        metalswarm.commands.cluster_backup.restore, "plan_restore", lambda ctx, cluster, backups: Restore(backups)
-    )
+    monkeypatch.setattr("metalswarm.cli.restore.plan_restore", lambda ctx, cluster, backups: Restore(backups))
     monkeypatch.setattr(
         metalswarm.commands.cluster_backup.recover,
         "restore_consul",

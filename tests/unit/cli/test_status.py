@@ -12,7 +12,6 @@ from metalswarm import context as context_module
 from metalswarm.cli import status
 from metalswarm.cluster.statement import Statement
 from metalswarm.cluster.verdict import Check
-from metalswarm.commands.status import observe
 from metalswarm.commands.status.findings import LAYERS, HostStatus
 from metalswarm.commands.status.last_update import DeployedService
 from metalswarm.commands.status.report import FleetStatus
@@ -63,7 +62,7 @@ def asked(monkeypatch):
             seen.append(names)
             return found
 
-        monkeypatch.setattr(observe, "observe_fleet", observed)
+        monkeypatch.setattr(status, "observe_fleet", observed)
         return seen
 
     yield answer

@@ -5,8 +5,7 @@ from collections.abc import Iterator
 import pytest
 
 from metalswarm.commands.review.approval import LABEL, Loss, Verdict
-from metalswarm.commands.review.comment import StackComment
-from metalswarm.commands.review.pull_request import Repository
+from metalswarm.commands.review.pull_request import Repository, StackComment
 from metalswarm.errors import InputError, MetalError
 from tests.unit.review.github import TOKEN, Github, serve
 

@@ -10,8 +10,8 @@ from metalswarm.context import Context
 from metalswarm.errors import HostFault
 from metalswarm.machine.observe import observe_marker
 from metalswarm.machine.plan import MissingMarker
-from metalswarm.project.setup.host_keys import record_host_keys
 from metalswarm.project.setup.ssh import choose_key
+from metalswarm.project.setup.steps import record_host_keys
 from metalswarm.settings.load import load_fleet
 from metalswarm.ssh.known_hosts import Contradiction
 from metalswarm.ssh.pool import SshPool
