@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from metalswarm.actions import Step
 from metalswarm.cluster.verdict import Difference
+from metalswarm.errors import HostError, HostFault
 from metalswarm.settings.access import Access
 from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.spec import Fleet
@@ -51,7 +52,7 @@ class Feature[Spec, Seen](ABC):
 
     :cvar name: of its package.
     :cvar resource: type of the resource that stores its spec; for a hook, `Hook.<name>`.
-    :cvar key: the input of that resource.
+    :cvar key: the input of that resource. Unless :meth:`spec` is overridden, also the field of `HostSpec`.
     :cvar drains: a change needs a drain. Only features of `HostReady` can ask for one.
     :cvar is_removed_last: other features need it while they leave a host.
     :cvar removable: it is taken off a host that no longer has it in its configuration. Otherwise it stays as it is.
@@ -81,7 +82,7 @@ class Feature[Spec, Seen](ABC):
 
     def spec(self, fleet: Fleet, host: str) -> Spec | None:
         """Return what the configuration wants for a host."""
-        return self.stored({"features": fleet.hosts[host].features})
+        return self.stored({self.key: getattr(fleet.hosts[host], self.key)})
 
     def stored(self, props: Mapping[str, Any]) -> Spec | None:
         """Return the spec in the inputs or outputs of the resource."""
@@ -207,6 +208,9 @@ class HostStep(ABC):
     def ssh(self) -> Ssh:
         """A connection, also after a reboot."""
         return self.ctx.ssh.connect(self.access, deadline=self.ctx.run.deadline(self.ctx.fleet.deadlines.ssh))
+
+    def not_ready(self, what: str, seen: str, next_step: str) -> HostError:
+        return HostError(what, fault=HostFault.NOT_READY, host=self.host, seen=seen, next_step=next_step)
 
     def prepare(self) -> None:  # noqa: B027
         """Do everything that can fail while the host still serves: check, refuse, download."""

@@ -11,11 +11,8 @@ DOCKER_HOST=unix:///var/run/docker.sock docker info --format '{{.Swarm.LocalNode
 """
 
 
-class Postponed:
-    """The features that wait for a demotion in this run. The configuration does not name all of them."""
-
-    def __init__(self) -> None:
-        self.by_host: dict[str, set[str]] = {}
+class Postponed(dict[str, set[str]]):
+    """The features that wait for a demotion in this run, by host. The configuration does not name all of them."""
 
 
 def postpone_until_demotion(step: OnHost[Any, Any]) -> bool:
@@ -23,6 +20,6 @@ def postpone_until_demotion(step: OnHost[Any, Any]) -> bool:
     wanted, name = step.ctx.fleet.hosts.get(step.host), step.change.feature.name
     if wanted is None or wanted.is_manager or step.ssh.script(_MANAGES, check=False).stdout.strip() != "active true":
         return False
-    step.ctx.shared(Postponed).by_host.setdefault(step.host, set()).add(name)
+    step.ctx.shared(Postponed).setdefault(step.host, set()).add(name)
     step.ctx.run.progress(f"{step.host}: the change of `{name}` takes effect after its demotion")
     return True

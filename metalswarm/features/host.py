@@ -9,11 +9,11 @@ from typing import Any
 from metalswarm.cluster.verdict import Difference, describe_differences
 from metalswarm.context import Context
 from metalswarm.errors import SILENT, BmcError, HostError, MetalError, PlanRefused
-from metalswarm.features import NAMES
 from metalswarm.features.contract import OnHost, Plan
 from metalswarm.features.plan import Changes
 from metalswarm.locks import cluster_lock
 from metalswarm.settings.access import Access
+from metalswarm.settings.models.feature_names import NAMES
 from metalswarm.wait import LOOK_SECONDS
 
 _HOSTS: dict[str, type[OnHost[Any, Any]]] = {name: import_module(f"{__package__}.{name}.host").Host for name in NAMES}

@@ -6,8 +6,8 @@ from typing import Any
 
 from metalswarm.actions import Step
 from metalswarm.cluster.diff import BEGUN
-from metalswarm.features import NAMES
 from metalswarm.features.contract import Feature, FeatureChange
+from metalswarm.settings.models.feature_names import NAMES
 from metalswarm.settings.spec import Fleet
 
 FEATURES: tuple[Feature[Any, Any], ...] = tuple(import_module(f"{__package__}.{name}.plan").FEATURE for name in NAMES)

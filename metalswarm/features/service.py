@@ -41,7 +41,7 @@ def finish_demotion(ctx: Context, access: Access, cluster: str) -> None:
     if wanted and wanted.is_manager:
         return
     used = {name for host in ctx.fleet.hosts.values() if host.cluster == cluster for name in host.features}
-    used.update(ctx.shared(Postponed).by_host.get(access.host, ()))
+    used.update(ctx.shared(Postponed).get(access.host, ()))
     if not used or _is_off_limits(ctx, access.host):
         return
     for feature, on_host in _named_features(used).items():

@@ -15,7 +15,7 @@ from metalswarm.docker import repository
 from metalswarm.docker.package import ensure_package
 from metalswarm.docker.spec import EngineSpec
 from metalswarm.errors import HostError, HostFault
-from metalswarm.features.upgrade.packages import download_packages, left_over, upgrade_packages
+from metalswarm.features.upgrade.host import download_packages, left_over, upgrade_packages
 from metalswarm.host.facts import observe_facts
 from metalswarm.host.package_managers import packages_of
 from metalswarm.settings.access import Access

@@ -7,7 +7,7 @@ import httpx
 import pytest
 import yaml
 
-from metalswarm.features.watchdog.files import UNIT
+from metalswarm.features.watchdog.plan import UNIT
 from tests.lab.backups import HOME, backup_stack, configure, says
 from tests.lab.database import DATA, DB, Database
 from tests.lab.floating import add_floating, holders, request

@@ -15,7 +15,7 @@ from metalswarm.errors import HostError, PlanRefused
 from metalswarm.features.contract import FeatureChange
 from metalswarm.features.host import change_features
 from metalswarm.features.images.plan import FEATURE
-from metalswarm.features.watchdog.files import SCRIPT as WATCHDOG
+from metalswarm.features.watchdog.plan import SCRIPT as WATCHDOG
 from metalswarm.swarm.image_supply.prefetch import ImageMissing, image_before_move
 from tests.lab.fleets import Rack, reinstall_all, together
 from tests.lab.labs import small_lab, ssh

@@ -2,7 +2,7 @@
 
 from typing import TYPE_CHECKING
 
-from metalswarm.features.watchdog.files import SCRIPT
+from metalswarm.features.watchdog.plan import SCRIPT
 
 if TYPE_CHECKING:
     from tests.simulator.swarm import Swarm

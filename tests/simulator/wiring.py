@@ -70,7 +70,7 @@ for _path, _result in {
     "features.backups.host.install_programs": None,
     "features.oom_protection.host.adjust_running_agent": None,
     "features.closed_ports.remote.source_addresses": [],
-    "features.upgrade.packages.left_over": [],
+    "features.upgrade.host.left_over": [],
     "host.failure.find_failure": None,
     "machine.console_log.showing_console": nullcontext(),
     "project.locks.is_held_by_killed_run": False,
@@ -184,7 +184,7 @@ def _observe_ready(ctx: Context, access: Any, *, owner: str, spec: Any = None) -
     return ReadyStatus(_report(ssh, marker.generation, marker.incarnation), "ready")
 
 
-@_replaces("features.upgrade.packages.download_packages")
+@_replaces("features.upgrade.host.download_packages")
 def _download_packages(ctx: Context, ssh: Ssh, label: str) -> None:
     with ssh.change("download packages"):
         if "sources" in ssh.host.faults:
@@ -193,7 +193,7 @@ def _download_packages(ctx: Context, ssh: Ssh, label: str) -> None:
         ssh.host.downloaded = label
 
 
-@_replaces("features.upgrade.packages.upgrade_packages")
+@_replaces("features.upgrade.host.upgrade_packages")
 def _upgrade_packages(ctx: Context, ssh: Ssh, label: str) -> str:
     if ssh.host.downloaded != label:
         _download_packages(ctx, ssh, label)

@@ -5,7 +5,6 @@ from collections.abc import Collection, Iterable, Sequence
 
 from metalswarm.settings.sections.limits import Limits
 from metalswarm.settings.sections.volume_backups import VolumeBackups
-from metalswarm.settings.spec import ClusterSpec
 from metalswarm.volumes.decisions.snapshots import Catalog, Snapshot
 
 _DAY = 86400
@@ -54,8 +53,3 @@ def consent_to_drop(limits: Limits, hosts: Iterable[str]) -> str:
     """Return the last sentence of an advice."""
     names = ", ".join(sorted({*limits.drop_backups, *hosts}))
     return f"To give up these backups, set `limits.drop_backups: [{names}]` in the stack file"
-
-
-def consent_to_end(cluster: ClusterSpec) -> str:
-    """Return the last sentence of an advice."""
-    return f"To go without volume backups, set `clusters.{cluster.name}.backup.volumes: none` in the stack file"

@@ -1,4 +1,7 @@
-"""The volume backups on a host: restic, the timers, and the repository of a keeper."""
+"""The volume backups on a host: restic, the timers, and the repository of a keeper.
+
+The guards keep an update from losing backups with the host that has them. Each raises PlanRefused.
+"""
 
 import re
 from collections.abc import Collection
@@ -6,15 +9,14 @@ from contextlib import ExitStack
 from urllib.parse import urlsplit
 
 from metalswarm.advice import on_host
+from metalswarm.cluster.rollout_state.plan import keepers_in_turn
 from metalswarm.context import Context
 from metalswarm.docker.data import data_folder
 from metalswarm.errors import HostError, HostFault
 from metalswarm.features.backups.files import UNVERIFIED, commands_of
-from metalswarm.features.backups.guard import guard_host, guard_silent_keeper, guard_update
 from metalswarm.features.backups.history import CONFIG, FORMER_LOGIN, LOGIN, UNFILLED, History, histories
-from metalswarm.features.backups.history_plan import consent_to_end
 from metalswarm.features.backups.login import read_login
-from metalswarm.features.backups.peers import Erasures
+from metalswarm.features.backups.peers import Erasures, connect_briefly, known_hosts
 from metalswarm.features.backups.plan import gets_history
 from metalswarm.features.backups.reach import prove_reach
 from metalswarm.features.backups.roles import is_in_service
@@ -26,6 +28,7 @@ from metalswarm.host.program import ProgramState
 from metalswarm.host.script import HostScript
 from metalswarm.host.service import unit_files
 from metalswarm.locks import cluster_lock
+from metalswarm.parallel import in_parallel
 from metalswarm.settings.access import Access
 from metalswarm.settings.sections.docker import DATA_ROOT
 from metalswarm.settings.sections.volume_backups import BackupRole
@@ -33,6 +36,7 @@ from metalswarm.settings.spec import Fleet
 from metalswarm.ssh.session import File, Ssh
 from metalswarm.volumes.backups.backup_paths import FOLDER, REPOSITORY, SCRIPT
 from metalswarm.volumes.backups.repositories import BACKUP, read_log
+from metalswarm.volumes.stock.copies import off_limits
 
 _FOREIGN = "the repository has another password"
 
@@ -55,7 +59,8 @@ class Host(OnHost[BackupRole, ProgramState]):
             install_programs(self.ctx, self.ssh, role)
         except HostError as error:
             if error.fault is HostFault.NOT_READY:
-                off = consent_to_end(self.ctx.fleet.clusters[role.cluster])
+                cluster = self.ctx.fleet.clusters[role.cluster].name
+                off = f"To go without volume backups, set `clusters.{cluster}.backup.volumes: none` in the stack file"
                 error.next_step = f"{error.next_step}. {off}" if error.next_step else off
             raise
         if role.settings.url:
@@ -91,8 +96,15 @@ class Host(OnHost[BackupRole, ProgramState]):
             guard_host(self.ctx, self.access)
 
     def before_silent_removal(self, silence: str) -> None:
-        if (role := self.change.old) and role.keeps:
-            guard_silent_keeper(self.ctx, self.host, role.cluster, silence)
+        """Judge a leaving keeper that has fallen silent since :meth:`before_update`, perhaps between two updates."""
+        ctx, host, role = self.ctx, self.host, self.change.old
+        if not (role and role.keeps):
+            return
+        if is_in_service(ctx.fleet, host) or off_limits(ctx, host) or host in ctx.shared(Erasures).dispensable:
+            return
+        for history in histories(ctx, ctx.fleet):
+            if history.cluster.id == role.cluster:
+                history.check_dispensable(host, silence)
 
     @classmethod
     def before_update(cls, ctx: Context, old: Fleet, erased: Collection[str]) -> None:
@@ -236,3 +248,43 @@ def check_version(host: str, program: str, output: str) -> None:
             seen=version,
             next_step=f"install a newer {program} as /usr/local/bin/{program}",
         )
+
+
+def guard_update(ctx: Context, old: Fleet, erased: Collection[str]) -> None:
+    """Save the backups of the hosts that will be erased, while all keepers still run with the old configuration."""
+    # Each of these hands over when its turn has come, and the other one has a repository.
+    ctx.shared(Erasures).pending.update({*erased} - keepers_in_turn(ctx.fleet, erased).keys())
+    continued = {history.cluster.id for history in histories(ctx, ctx.fleet)}
+    for history in histories(ctx, old):
+        if history.cluster.id in continued:
+            _guard_cluster(ctx, history, erased)
+
+
+def _guard_cluster(ctx: Context, history: History, erased: Collection[str]) -> None:
+    keepers = history.role.settings.keepers
+    leaving = [keeper for keeper in keepers if not is_in_service(ctx.fleet, keeper)]
+    hosts = known_hosts(ctx, sorted({*erased, *leaving}))
+
+    def guard(host: str) -> None:
+        try:
+            ssh = connect_briefly(ctx, hosts[host])
+            has_repository = history.is_on(ssh)
+        except HostError as error:
+            if host in keepers:
+                history.check_dispensable(host, error.brief)
+                ctx.shared(Erasures).dispensable.add(host)
+            return
+        if has_repository and host in erased:  # a host that only leaves hands over later, also to new keepers
+            history.hand_over(ssh)
+
+    in_parallel(guard, hosts)
+
+
+def guard_host(ctx: Context, access: Access, stays_in: str = "") -> None:
+    """Save the backups of a host that leaves or is erased now. The other guards judge a silent one.
+
+    :param stays_in: id of a cluster whose backups the host goes on with.
+    """
+    for history in histories(ctx, ctx.fleet):
+        if history.cluster.id != stays_in and (ssh := history.holder(access)):
+            history.hand_over(ssh)

@@ -10,7 +10,7 @@ from metalswarm.actions import Action, Verb
 from metalswarm.advice import on_host
 from metalswarm.cluster.verdict import Difference, describe_differences
 from metalswarm.context import Context
-from metalswarm.errors import BmcError, HostError, HostFault, PlanRefused
+from metalswarm.errors import BmcError, HostError, PlanRefused
 from metalswarm.features.bios.plan import Seen, Values
 from metalswarm.features.contract import OnHost
 from metalswarm.host.reboot import read_boot_id
@@ -34,7 +34,7 @@ class Host(OnHost[Values, Seen]):
 
     def prepare(self) -> None:
         if self._read_note() == (self.spec, True):
-            raise _not_applied(self.host, describe_differences(self._differing()))
+            raise self._not_applied(describe_differences(self._differing()))
         stage_bios(self.ctx, _bmc(self.ctx, self.host), self.spec or {}, write=False)
 
     def apply(self) -> str:
@@ -55,12 +55,20 @@ class Host(OnHost[Values, Seen]):
             "the BIOS has the new settings",
             lambda: Pending(describe_differences(left)) if (left := self._differing()) else True,
             deadline=self.ctx.run.deadline(self.ctx.fleet.deadlines.power),
-            fail=lambda _, seen: _not_applied(self.host, seen),
+            fail=lambda _, seen: self._not_applied(seen),
             interval=5.0,
             host=self.host,
             passing=(BmcError,),
         )
         self.ssh.remove(_NOTE)
+
+    def _not_applied(self, seen: str) -> HostError:
+        return self.not_ready(
+            "the BIOS did not apply its new settings in a reboot. The host is not rebooted again for the same values",
+            seen=seen,
+            next_step="look for the cause in the BMC's log, then correct `bios` in the stack file or set the values in "
+            f"the BIOS setup. To allow another reboot, run {on_host(self.host, f'rm {_NOTE}')}",
+        )
 
     def _differing(self) -> tuple[Difference, ...]:
         return differing(self.spec, read_bios(self.ctx, _bmc(self.ctx, self.host), self.spec)) if self.spec else ()
@@ -83,14 +91,3 @@ def _bmc(ctx: Context, host: str) -> BmcAddress:
             next_step=f"add `hosts.{host}.bmc` to the inventory, or remove `bios` for {host} from the stack file",
         )
     return facts.bmc
-
-
-def _not_applied(host: str, seen: str) -> HostError:
-    return HostError(
-        "the BIOS did not apply its new settings in a reboot. The host is not rebooted again for the same values",
-        fault=HostFault.NOT_READY,
-        host=host,
-        seen=seen,
-        next_step="look for the cause in the BMC's log, then correct `bios` in the stack file or set the values in "
-        f"the BIOS setup. To allow another reboot, run {on_host(host, f'rm {_NOTE}')}",
-    )

@@ -7,7 +7,6 @@ from typing import Any
 from metalswarm.actions import Action, Step, Verb
 from metalswarm.cluster.verdict import Difference
 from metalswarm.features.contract import Feature, Plan
-from metalswarm.settings.spec import Fleet
 
 Values = Mapping[str, Any]
 
@@ -27,9 +26,6 @@ class Seen:
 class Bios(Feature[Values, Seen]):
     name = key = "bios"
     drains = needs_bmc = True
-
-    def spec(self, fleet: Fleet, host: str) -> Values | None:
-        return fleet.hosts[host].bios or None
 
     def describe(self, old: Values | None, new: Values | None, *, first: bool) -> Step | None:
         if values := [f"{name}: {value}" for name, value in (new or {}).items() if (old or {}).get(name) != value]:

@@ -1,15 +1,18 @@
 """The firewall on a host. New rules roll back by themselves unless a new SSH connection confirms them."""
 
+from collections.abc import Mapping
+
 from metalswarm.context import Context
-from metalswarm.errors import SILENT, HostError, HostFault
-from metalswarm.features.contract import MemberChange, OnHost
-from metalswarm.features.firewall.files import PROGRAM, SCRIPT, Confirmation, Installed, Survey
-from metalswarm.features.firewall.members import Members, check_interface
+from metalswarm.errors import SILENT, HostError, MetalError
+from metalswarm.features.contract import Member, MemberChange, OnHost
+from metalswarm.features.firewall.files import PROGRAM, SCRIPT, Confirmation, Installed, Survey, render_rules
 from metalswarm.features.firewall.plan import FEATURE, closed_listeners, objections
-from metalswarm.features.firewall.rules import render_rules
-from metalswarm.features.firewall.spec import FirewallSpec
-from metalswarm.host.firewall import check_ports, needed_ports
+from metalswarm.features.firewall.spec import NAME, FirewallSpec, cluster_addresses, within
+from metalswarm.features.members import MemberLists
+from metalswarm.host.firewall import check_ports, needed_ports, observe_filter
 from metalswarm.host.installation import install_missing, install_program, remove_program
+from metalswarm.settings.sections.layout import addresses_of
+from metalswarm.ssh.session import Ssh
 
 
 class Host(OnHost[FirewallSpec, Installed]):
@@ -30,7 +33,7 @@ class Host(OnHost[FirewallSpec, Installed]):
         ctx, ssh = self.ctx, self.ssh
         survey = SCRIPT.ask(ssh, Survey, "survey")
         if found := dict(objections(self.host, self.spec, survey)):
-            raise self._error("its firewall is not changed", "; ".join(found), "; ".join(found.values()))
+            raise self.not_ready("its firewall is not changed", "; ".join(found), "; ".join(found.values()))
         check_interface(ctx, ssh)
         ours = needed_ports(ctx.fleet, ctx.fleet.hosts[self.host])
         if not self._seen.rules and (ports := ", ".join(closed_listeners(self.spec, survey, ours))):
@@ -76,12 +79,45 @@ class Host(OnHost[FirewallSpec, Installed]):
         if not was_blocked and (blocked := check_ports(ctx, ssh)):
             SCRIPT.run(ssh, "undo")
             step = "add the address from which that host connects to `firewall.members` in the stack file"
-            raise self._error(what, blocked[0].seen, step)
+            raise self.not_ready(what, blocked[0].seen, step)
         if not SCRIPT.ask(ssh, Confirmation, "keep").kept:
             step = "add all addresses from which this workstation connects to `firewall.admins` in the stack file"
-            raise self._error(
+            raise self.not_ready(
                 what, f"no new SSH connection confirmed them within {seconds} s (deadlines.network)", step
             )
 
-    def _error(self, what: str, seen: str, next_step: str) -> HostError:
-        return HostError(what, fault=HostFault.NOT_READY, host=self.host, seen=seen, next_step=next_step)
+
+class Members(MemberLists):
+    feature = NAME
+    missed = "its firewall may block new members and admit former ones"
+
+    def _write(self, ctx: Context, ssh: Ssh, cluster: str, leaving: Mapping[str, Member]) -> None:
+        host, fleet = ssh.access.host, ctx.fleet
+        # A host that changes its cluster is in both for a while.
+        clusters = {one.cluster for one in (fleet.hosts.get(host), leaving.get(host)) if one}
+        found = {each for one in leaving.values() if one.cluster in clusters for each in one.addresses}
+        found.update(*(cluster_addresses(fleet, name) for name in fleet.clusters if name in clusters))
+        SCRIPT.run(ssh, "members", stdin="".join(f"{address}\n" for address in sorted(found)))
+
+    def _check(self, ctx: Context, ssh: Ssh) -> None:
+        check_interface(ctx, ssh)
+
+
+def check_interface(ctx: Context, ssh: Ssh) -> None:
+    """Refuse a host whose address on `swarm.interface` a firewall of its cluster would block."""
+    fleet, host = ctx.fleet, ctx.fleet.hosts[ssh.access.host]
+    if not (host.cluster and (interface := fleet.clusters[host.cluster].swarm.interface)):
+        return
+    address = observe_filter(ssh, interface).address
+    # `network` or a hook may create the interface later.
+    if not address or address in addresses_of(host.access.address, host.network):
+        return
+    lists = {tuple(one.features[NAME]["members"]) for one in fleet.members(host.cluster) if NAME in one.features}
+    if not all(within(address, members) for members in lists):
+        raise MetalError(
+            "the firewall would block its swarm address, which is not in the configuration",
+            host=host.name,
+            seen=f"{interface} (swarm.interface) has {address}",
+            next_step=f"add the addresses of all hosts on {interface}, or their network, to `firewall.members` in the "
+            "stack file",
+        )

@@ -10,9 +10,8 @@ from metalswarm.advice import on_host
 from metalswarm.cluster.verdict import Difference
 from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.features.contract import Feature, Plan
-from metalswarm.features.firewall.files import PROGRAM, Installed, Survey
+from metalswarm.features.firewall.files import PROGRAM, Installed, Survey, render_rules
 from metalswarm.features.firewall.published import describe_ports, firewalls_of
-from metalswarm.features.firewall.rules import render_rules
 from metalswarm.features.firewall.spec import BOOT_PORTS, NAME, FirewallSpec, covers, digest
 from metalswarm.host.script import revision_of
 from metalswarm.settings.spec import Fleet

@@ -9,6 +9,7 @@ from typing import Any
 from metalswarm.settings.sections.installation import LOOPBACK
 from metalswarm.settings.sections.layout import addresses_of
 from metalswarm.settings.spec import ClusterSpec, Fleet
+lazy from metalswarm.settings.models.feature_ports import VRRP, feature_ports  # it loads `config.py`, which needs this
 
 NAME = "firewall"
 GROUPS = ("all", "admins", "members")
@@ -129,11 +130,6 @@ def _consul_clients(given: Mapping[str, Any], guests: Iterable[str]) -> dict[str
 
 def derive(fleet: Fleet, hosts: Iterable[str]) -> dict[str, dict[str, Any]]:
     """Return the fields of each host's spec that follow from other keys."""
-    from metalswarm.settings.models.feature_ports import (  # it loads the `config.py` that imports this
-        VRRP,
-        feature_ports,
-    )
-
     hosts = list(hosts)
     # The hosts of a pool have the same features, and each answer lists a whole cluster.
     samples = {fleet.hosts[name].pool: name for name in hosts}

@@ -1,6 +1,5 @@
 """The floating address on a host."""
 
-from metalswarm.errors import HostError, HostFault
 from metalswarm.features.contract import OnHost
 from metalswarm.features.floating.answers import Candidate, Survey
 from metalswarm.features.floating.files import PROGRAM, SCRIPT, program_of
@@ -32,10 +31,8 @@ class Host(OnHost[FloatingSpec, Candidate]):
         groups = (candidates(ctx.fleet, cluster), ctx.fleet.hosts) if survey.other else ()
         answers = (seen for hosts in groups for seen in ask_hosts(ctx, hosts, "observe").values())
         if found := objection(address, survey, ours=any(seen.address == address for seen in answers)):
-            raise HostError(
+            raise self.not_ready(
                 f"the floating address {address} {found[0]}",
-                fault=HostFault.NOT_READY,
-                host=self.host,
                 seen=found[1],
                 next_step=f"set `clusters.{ctx.fleet.clusters[cluster].name}.floating.address` in the stack file to an "
                 "unused address in a network that the hosts already have",

@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Collection
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import asdict, replace
 
 from metalswarm.compose.syntax.names import HTTPS, PROXY_DIRECTORY
 from metalswarm.consul import spec as consul
@@ -32,11 +32,8 @@ _EMPTY_PROXY = f"rm -rf {PROXY_DIRECTORY}/*"
 _AFTER_DEMOTION = HostScript.load(__package__, "after_demotion.sh")
 
 
-@dataclass
-class Unprepared:
+class Unprepared(dict[str, HostError]):
     """The managers that have refused the settings in this run. A release need not wait for them."""
-
-    errors: dict[str, HostError] = field(default_factory=dict)
 
 
 class Host(OnHost[HttpsRole, ProgramState]):
@@ -70,7 +67,7 @@ class Host(OnHost[HttpsRole, ProgramState]):
         try:
             provide_lego(self.ctx, self.ssh, self.spec, settings_of(self.spec))
         except HostError as error:
-            self.ctx.shared(Unprepared).errors[self.host] = error
+            self.ctx.shared(Unprepared)[self.host] = error
             raise
 
     def apply(self) -> str:

@@ -74,7 +74,7 @@ def _obstacle(ctx: Context, host: str) -> str:
     """Return why a manager is not ready. A dead one does not hold up a release, and gets a warning after it."""
     role = FEATURE.spec(ctx.fleet, host)
     assert role is not None
-    if refused := ctx.shared(Unprepared).errors.get(host):
+    if refused := ctx.shared(Unprepared).get(host):
         raise MetalError(f"the release has stopped, because {refused.what}", host=host, next_step=refused.next_step)
     try:
         ssh = connect(ctx, host)

@@ -2,7 +2,7 @@
 
 import re
 
-from metalswarm.features.images.files import SERVICE_UNIT, image_removal
+from metalswarm.features.images.plan import SERVICE_UNIT, image_removal
 from metalswarm.features.program_host import ProgramOnHost
 from metalswarm.host.installation import observe_program
 from metalswarm.host.program import HostProgram, ProgramState

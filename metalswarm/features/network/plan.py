@@ -11,7 +11,6 @@ from metalswarm.cluster.verdict import Difference
 from metalswarm.features.contract import Feature, Plan
 from metalswarm.host.hardware import Nic
 from metalswarm.host.network_plan import configured_cards, is_same, kept_cards, network_document
-from metalswarm.settings.codec import decode
 from metalswarm.settings.sections.layout import NetworkSpec
 from metalswarm.settings.spec import Fleet
 
@@ -37,12 +36,10 @@ class Seen:
 class Network(Feature[NetworkSpec, Seen]):
     name = key = "network"
     drains = True
+    spec_type = NetworkSpec
 
     def spec(self, fleet: Fleet, host: str) -> NetworkSpec | None:
         return fleet.hosts[host].network
-
-    def stored(self, props: Mapping[str, Any]) -> NetworkSpec | None:
-        return decode(NetworkSpec, props["network"]) if props.get("network") else None
 
     def edit(self, spec: NetworkSpec) -> str:
         def shared(part: dict[str, Any]) -> dict[str, Any]:

@@ -1,6 +1,6 @@
 """Declaration of the wrapper of runc."""
 
-from metalswarm.features.every_member import OfEveryMember
+from metalswarm.features.program_plan import OfEveryMember
 from metalswarm.host.program import HostProgram
 from metalswarm.script_files import read_script
 

@@ -1,6 +1,6 @@
 """Declaration of Consul's OOM score."""
 
-from metalswarm.features.every_member import OfEveryMember
+from metalswarm.features.program_plan import OfEveryMember
 from metalswarm.host.program import HostProgram
 
 SCORE = -500

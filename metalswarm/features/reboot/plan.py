@@ -7,7 +7,6 @@ from typing import Any
 from metalswarm.actions import Action, Step, Verb
 from metalswarm.cluster.verdict import Difference
 from metalswarm.features.contract import Feature, Plan
-from metalswarm.settings.spec import Fleet
 
 
 @dataclass(frozen=True)
@@ -26,9 +25,6 @@ class Seen:
 class Reboot(Feature[str, Seen]):
     name = key = "reboot"
     drains = True
-
-    def spec(self, fleet: Fleet, host: str) -> str | None:
-        return fleet.hosts[host].reboot or None
 
     def stored(self, props: Mapping[str, Any]) -> str | None:
         return props.get("reboot") or props.get("rebooted") or None

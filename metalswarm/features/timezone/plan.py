@@ -5,7 +5,6 @@ from collections.abc import Mapping
 from metalswarm.actions import Step
 from metalswarm.cluster.verdict import Difference
 from metalswarm.features.contract import Feature, Plan
-from metalswarm.settings.spec import Fleet
 
 Values = Mapping[str, str]
 
@@ -13,9 +12,6 @@ Values = Mapping[str, str]
 class Timezone(Feature[Values, Values]):
     name = "timezone"
     key = "settings"
-
-    def spec(self, fleet: Fleet, host: str) -> Values | None:
-        return fleet.hosts[host].settings or None
 
     def describe(self, old: Values | None, new: Values | None, *, first: bool) -> Step | None:
         old, new = old or {}, new or {}

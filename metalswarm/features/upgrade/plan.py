@@ -5,7 +5,6 @@ from dataclasses import dataclass
 from metalswarm.actions import Action, Step, Verb
 from metalswarm.cluster.verdict import Difference
 from metalswarm.features.contract import Feature, Plan
-from metalswarm.settings.spec import Fleet
 
 
 @dataclass(frozen=True)
@@ -23,9 +22,6 @@ class Seen:
 class Upgrade(Feature[str, Seen]):
     name = key = "upgrade"
     drains = True
-
-    def spec(self, fleet: Fleet, host: str) -> str | None:
-        return fleet.hosts[host].upgrade or None
 
     def describe(self, old: str | None, new: str | None, *, first: bool) -> Step | None:
         text = f"packages are upgraded ({new}), with a reboot if needed"

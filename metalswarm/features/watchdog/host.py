@@ -1,7 +1,7 @@
 """The watchdog's service on a host."""
 
 from metalswarm.features.program_host import ProgramOnHost
-from metalswarm.features.watchdog.files import PROGRAM
+from metalswarm.features.watchdog.plan import PROGRAM
 
 
 class Host(ProgramOnHost[bool]):

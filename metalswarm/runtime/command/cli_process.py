@@ -1,9 +1,11 @@
-"""The process of the Pulumi CLI that runs the engine: its arguments, and the environment of its shell.
+"""The Pulumi CLI that runs the engine: its arguments, the environment of its shell, and questions to it.
 
 The engine tells a plugin neither the command nor the stack's organisation.
 """
 
 import re
+import shutil
+import subprocess
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import cache
@@ -90,3 +92,14 @@ def may_update() -> bool:
     """Return False in `pulumi refresh` and `pulumi destroy`, which run the program but apply none of its settings."""
     cli = find_cli()
     return not (cli and (cli.is_destroy or cli.command == "refresh"))
+
+
+def ask_pulumi(*arguments: str, seconds: float = 60) -> str:
+    """Return the output of a command that changes nothing.
+
+    :raises OSError: there is no Pulumi CLI.
+    :raises subprocess.SubprocessError: the command failed, or did not end in time.
+    """
+    running = find_cli()
+    command = [shutil.which("pulumi") or (running.program if running else "pulumi"), *arguments, "--non-interactive"]
+    return subprocess.run(command, capture_output=True, text=True, timeout=seconds, check=True).stdout

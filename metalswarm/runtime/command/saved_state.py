@@ -8,7 +8,7 @@ from typing import Any
 
 from metalswarm.errors import SettingsError
 from metalswarm.runtime.command import cli_process
-from metalswarm.runtime.command.pulumi_cli import ask_pulumi
+from metalswarm.runtime.command.cli_process import ask_pulumi
 from metalswarm.runtime.command.selected import RUN, full_name, stack_of_command
 lazy from metalswarm.stored.state import State  # the export begins before the slow imports
 

@@ -17,7 +17,7 @@ from metalswarm.advice import naming_program, naming_stack
 from metalswarm.errors import SettingsError
 from metalswarm.paths import path_exists
 from metalswarm.runtime.command import cli_process
-from metalswarm.runtime.command.pulumi_cli import ask_pulumi
+from metalswarm.runtime.command.cli_process import ask_pulumi
 
 _SECONDS = 20
 

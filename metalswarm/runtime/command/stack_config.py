@@ -7,7 +7,7 @@ import json
 import subprocess
 
 from metalswarm.errors import SettingsError
-from metalswarm.runtime.command.pulumi_cli import ask_pulumi
+from metalswarm.runtime.command.cli_process import ask_pulumi
 from metalswarm.runtime.command.selected import full_name
 
 

@@ -22,7 +22,7 @@ from metalswarm.commands.environments.sharing import (
 )
 from metalswarm.commands.environments.states import Environment, environment_of, read_environments
 from metalswarm.errors import SettingsError
-from metalswarm.runtime.command.pulumi_cli import ask_pulumi
+from metalswarm.runtime.command.cli_process import ask_pulumi
 from metalswarm.runtime.command.saved_state import load_state
 from metalswarm.runtime.command.selected import RUN
 from metalswarm.runtime.provider.process import process

@@ -19,7 +19,6 @@ from metalswarm.rollout.leavers import find_leavers
 from metalswarm.rollout.services import describe_clusters
 from metalswarm.rollout.summary import summarise_fleet
 from metalswarm.rollout.unfinished import Built
-from metalswarm.runtime.provider.claimed_hosts import find_claims
 from metalswarm.settings.codec import plain_values
 from metalswarm.settings.spec import Fleet
 from metalswarm.stored.volume_records import read_known
@@ -172,3 +171,25 @@ def _with_all_systems(last: Fleet) -> Fleet:
     from metalswarm.settings.checking.boot import resolve_systems
 
     return replace(last, systems={**resolve_systems({}), **last.systems})
+
+
+def find_claims(fleet: Fleet, hosts: Collection[str], root: Path) -> dict[str, str]:
+    """Return the name of the other stack file for each of these hosts that it has in a pool.
+
+    :param root: the project's folder.
+    """
+    paths = sorted(root.glob("Pulumi.*.y*ml"))
+    if not hosts or len(paths) < 2:
+        return {}
+    from metalswarm.settings.validate import claimed_twice, validate_files
+
+    stack = fleet.owner.rpartition("/")[2]
+    claims = {}
+    for checked in validate_files(paths)[0]:
+        if checked.fleet is None or checked.fleet.owner.rpartition("/")[2] == stack:
+            continue
+        for name in fleet.hosts.keys() & {*hosts}:
+            alone = replace(fleet, hosts={name: fleet.hosts[name]})
+            if claimed_twice({checked.path.name: checked.fleet, stack: alone}):
+                claims[name] = checked.path.name
+    return claims

@@ -10,11 +10,13 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from functools import cache, partial
+from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from metalswarm.actions import Action
 from metalswarm.cluster.rollout_state.slots import RolloutSlots
+from metalswarm.errors import PlanRefused, SettingsError
 from metalswarm.machine.plan import DeleteReason
 from metalswarm.machine.spec import generation_of
 from metalswarm.runtime.command import cli_process
@@ -87,8 +89,6 @@ class ProviderProcess:
 
         :param module: import only this one, for a call that is no operation of a resource.
         """
-        from importlib import import_module
-
         with self._loading:
             import_module(module)
             self._take_todays_config()
@@ -100,7 +100,6 @@ class ProviderProcess:
         if self._is_of_today or self._settings or runs_program or self.has_registered() or not urn:
             return
         self._is_of_today = True
-        from metalswarm.errors import SettingsError
         from metalswarm.runtime.command.stack_config import read_config
 
         try:
@@ -211,7 +210,6 @@ class ProviderProcess:
 
         :raises SettingsError: there are none.
         """
-        from metalswarm.errors import SettingsError
         from metalswarm.settings.models.stack_model import FleetModel
         from metalswarm.settings.reading.in_code import gives_hosts
         from metalswarm.settings.values.keys import nested
@@ -251,7 +249,6 @@ class ProviderProcess:
 
         :param generation: rotation number.
         """
-        from metalswarm.errors import SettingsError
         from metalswarm.pki.authority import Authority
 
         try:
@@ -324,7 +321,6 @@ class ProviderProcess:
         return self._guids[host] if host in self._guids else load_state(owner).bmc_guid(host)
 
     def _saved_members(self, owner: str) -> Mapping[str, Any]:
-        from metalswarm.errors import SettingsError
         from metalswarm.runtime.command.state_members import read_members
 
         try:
@@ -334,8 +330,6 @@ class ProviderProcess:
             return {}
 
     def _revoked_keys(self, owner: str) -> Mapping[str, str]:
-        from metalswarm.errors import PlanRefused, SettingsError
-
         if plan := self.preview.planned():
             return plan.revoked_keys
         try:
@@ -417,7 +411,6 @@ class ProviderProcess:
 
         :raises PlanRefused: nothing was touched.
         """
-        from metalswarm.errors import PlanRefused, SettingsError
         from metalswarm.rollout.destroying import forbidden_destroy
         from metalswarm.runtime.command.stack_config import read_destroy_rule
         from metalswarm.settings.sections.limits import DestroyRule

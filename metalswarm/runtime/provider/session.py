@@ -2,8 +2,8 @@
 
 import sys
 import threading
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
+from contextlib import AbstractContextManager
 from contextvars import ContextVar
 
 from metalswarm.logs.debug_log import hide_arguments
@@ -94,14 +94,9 @@ class Session:
         """Note that the engine or a user ends this run. For the server only."""
         self._stopped.set()
 
-    @contextmanager
-    def resource(self, urn: str | None) -> Iterator[None]:
-        """Set the current resource while the block runs. For the server only."""
-        token = self._urn.set(urn or None)
-        try:
-            yield
-        finally:
-            self._urn.reset(token)
+    def resource(self, urn: str | None) -> AbstractContextManager[object]:
+        """Set the current resource until the `with` block ends. For the server only."""
+        return self._urn.set(urn or None)
 
     def take_cleanups(self) -> list[Callable[[], None]]:
         """Return the callbacks of :func:`at_exit` once, the latest first. For the server only."""

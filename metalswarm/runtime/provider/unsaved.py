@@ -4,11 +4,15 @@ Without checkpoints, the engine writes the state at the end of a run. If the eng
 changes here. It repeats or undoes them, whatever the settings say by then.
 """
 
+import base64
+import json
+import os
 import threading
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from dataclasses import replace
 from pathlib import Path
-from typing import IO, Any
+from typing import IO, TYPE_CHECKING, Any
 
 import pulumi
 
@@ -16,10 +20,10 @@ from metalswarm.cluster.preview import names_in_short
 from metalswarm.errors import SettingsError
 from metalswarm.machine.unsaved import find_erased
 from metalswarm.runtime.command.saved_state import load_state
-from metalswarm.runtime.provider.sealed import seal, unseal
 from metalswarm.runtime.provider.session import Session
 from metalswarm.settings.data_folder import DataFolder
-from metalswarm.settings.secrets.seeds import Seeds
+from metalswarm.settings.secrets.secrecy import NAMES
+from metalswarm.settings.secrets.seeds import Seeds, all_seeds
 from metalswarm.settings.spec import Fleet
 from metalswarm.stored.data_directory import check_data, left_behind
 from metalswarm.stored.host_records import HostRecords
@@ -33,6 +37,12 @@ from metalswarm.stored.journal import (
     read_journal,
 )
 from metalswarm.wait import Run
+
+if TYPE_CHECKING:
+    from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+
+_NONCE = 12
 
 
 class Unsaved:
@@ -154,3 +164,40 @@ def warnings(fleet: Fleet) -> list[str]:
     whom = "them" if len(hosts) > 1 else "it"
     names = names_in_short(hosts)
     return [f"the last run was killed while it changed {names}; `pulumi up` brings {whom} to the present configuration"]
+
+
+def seal(change: UnsavedChange, seed: Seeds) -> UnsavedChange:
+    """Encrypt the properties, which may be secret settings. The names stay readable for `metalswarm status`."""
+    nonce = os.urandom(_NONCE)
+    sealed = nonce + _cipher(all_seeds(seed)[-1]).encrypt(
+        nonce, json.dumps(dict(change.props)).encode(), change.id.encode()
+    )
+    names = {name: change.props[name] for name in NAMES if name in change.props}
+    return replace(change, props=names, sealed=base64.b64encode(sealed).decode())
+
+
+def unseal(change: UnsavedChange, seed: Seeds) -> UnsavedChange:
+    """Return the change with all its properties.
+
+    :raises SettingsError: it was encrypted with another seed.
+    """
+    from cryptography.exceptions import InvalidTag
+
+    sealed = base64.b64decode(change.sealed)
+    for one in all_seeds(seed):
+        with suppress(InvalidTag):
+            props = _cipher(one).decrypt(sealed[:_NONCE], sealed[_NONCE:], change.id.encode())
+            return replace(change, props=json.loads(props))
+    raise SettingsError(
+        ["metalswarm:seed: does not decrypt the journal of the killed update; allowed: the seed of that update"],
+        next_step="set the original seed with `pulumi config set --secret metalswarm:seed`",
+    )
+
+
+def _cipher(seed: bytes) -> AESGCM:
+    # Imported here, because programs and previews import this module too.
+    from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+    from metalswarm.pki.secrets import derive
+
+    return AESGCM(derive(seed, "journal"))

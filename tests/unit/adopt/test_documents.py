@@ -21,7 +21,7 @@ from metalswarm.commands.adopt.settings import AdoptOptions, adopted
 from metalswarm.errors import PlanRefused, SettingsError
 from metalswarm.features.closed_ports.files import render_rules
 from metalswarm.features.closed_ports.spec import ClosedPorts
-from metalswarm.features.images.files import SERVICE
+from metalswarm.features.images.plan import SERVICE
 from metalswarm.host.marker import Marker, MarkerState
 from metalswarm.settings.load import load_fleet, load_stack_file
 from metalswarm.settings.sections.consul_release import BUILT_IN

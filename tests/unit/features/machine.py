@@ -266,7 +266,7 @@ class Machine:
             "features.backups.host.install_programs": None,
             "features.closed_ports.remote.client_address": "127.0.0.1",
             "features.firewall.host.check_ports": (),
-            "features.firewall.members.observe_filter": SimpleNamespace(address="10.0.0.2"),
+            "features.firewall.host.observe_filter": SimpleNamespace(address="10.0.0.2"),
             "features.floating.host.hand_over": None,
             "features.floating.host.install_packages": None,
             "features.floating.host.resume": None,

@@ -4,9 +4,8 @@ import pytest
 
 from metalswarm.errors import SettingsError
 from metalswarm.features.firewall import host
-from metalswarm.features.firewall.files import Survey
+from metalswarm.features.firewall.files import Survey, render_rules
 from metalswarm.features.firewall.plan import FEATURE, objections
-from metalswarm.features.firewall.rules import render_rules
 from metalswarm.host.plan import Shortfall
 from metalswarm.runtime.server.unfinished import Unfinished
 from tests.unit.features.machine import RULES
@@ -62,8 +61,7 @@ def test_a_boot_host_keeps_its_service(tmp_path):
 
 
 def test_a_stack_without_the_key_has_no_input_and_no_call(stack, monkeypatch):
-    for module in ("host", "members"):
-        monkeypatch.setattr(f"metalswarm.features.firewall.{module}.SCRIPT", None)
+    monkeypatch.setattr(host, "SCRIPT", None)
     stack.state = {}
     stack.up({})
     stack.refresh()

@@ -9,7 +9,7 @@ import yaml
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault, MetalError
 from metalswarm.features.contract import Member
-from metalswarm.features.firewall import members
+from metalswarm.features.firewall import host as on_host
 from metalswarm.host import firewall
 from metalswarm.settings.load import load_fleet
 from metalswarm.settings.secrets.credentials import Credentials
@@ -28,7 +28,7 @@ def update(tmp_path, monkeypatch):
         wanted["pools"] = {"core": {"cluster": "blue", "hosts": [f"n{at}" for at in new]}} | edit.get("pools", {})
         fleet = load_fleet(wanted, root=tmp_path, owner=OWNER)
         ctx = Context.open(fleet, Credentials.from_config({}, {}), Run(), pins=dict.fromkeys(hosts, "key"))
-        seen, shared = SimpleNamespace(ctx=ctx, lists={}, calls=[], warnings=[]), members.Members()
+        seen, shared = SimpleNamespace(ctx=ctx, lists={}, calls=[], warnings=[]), on_host.Members()
 
         def connect(access, **_):
             seen.calls.append(access.host)
@@ -47,8 +47,8 @@ def update(tmp_path, monkeypatch):
             return firewall.Filter(address=swarm + ssh.access.host[1:])
 
         monkeypatch.setattr(Context, "ssh", SimpleNamespace(connect=connect))
-        monkeypatch.setattr(members, "SCRIPT", SimpleNamespace(run=control))
-        for module in (members, firewall):
+        monkeypatch.setattr(on_host, "SCRIPT", SimpleNamespace(run=control))
+        for module in (on_host, firewall):
             monkeypatch.setattr(module, "observe_filter", observe)
         former = {f"n{at}": Member("blue", f"10.0.0.{at}", {f"10.0.0.{at}"}, "key") for at in old}
         shared.begin(fleet, lambda: former)

@@ -4,7 +4,7 @@ import sys
 
 import pytest
 
-from metalswarm.features.firewall.rules import render_rules
+from metalswarm.features.firewall.files import render_rules
 from tests.unit.features.test_firewall import spec
 from tests.unit.features.test_firewall_script import SYSTEMD, Scripted
 from tests.unit.host.namespaces import two_hosts

@@ -12,8 +12,8 @@ from metalswarm.compose.prepare import prepare_stacks
 from metalswarm.compose.previews.changes import StacksUpdate
 from metalswarm.docker.spec import EngineSpec
 from metalswarm.errors import SettingsError
+from metalswarm.features.firewall.files import render_rules
 from metalswarm.features.firewall.plan import FEATURE as FIREWALL
-from metalswarm.features.firewall.rules import render_rules
 from metalswarm.features.floating import handover
 from metalswarm.features.floating.answers import Candidate, Connections, Survey
 from metalswarm.features.floating.files import SCRIPT

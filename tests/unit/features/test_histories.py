@@ -46,9 +46,9 @@ def test_the_revert_of_a_begun_upgrade_waits_for_it_and_warns(stack, machine, to
     with pytest.raises(Unfinished):
         stack.up(pool(upgrade="april"))
     machine.write(begun := "/var/lib/metalswarm/upgrading", "digest")
-    packages = "metalswarm.features.upgrade.packages"
-    monkeypatch.setattr(f"{packages}.packages_of", lambda ssh: None)
-    monkeypatch.setattr(f"{packages}.await_earlier_job", lambda *_: machine.events.append("wait"))
+    upgrade = "metalswarm.features.upgrade.host"
+    monkeypatch.setattr(f"{upgrade}.packages_of", lambda ssh: None)
+    monkeypatch.setattr(f"{upgrade}.await_earlier_job", lambda *_: machine.events.append("wait"))
     stack.up(reverted)
     assert (machine.events, machine.read(begun)) == (["wait", "check"], None)
     assert "partly upgraded" in told.warnings[-1]

@@ -19,7 +19,8 @@ from metalswarm.docker.spec import EngineSpec
 from metalswarm.errors import HostError, HostFault, PlanRefused, SettingsError
 from metalswarm.features.contract import Member
 from metalswarm.features.firewall.plan import FEATURE as FIREWALL
-from metalswarm.features.private_network import peers, reach
+from metalswarm.features.private_network import host as tunnel
+from metalswarm.features.private_network import reach
 from metalswarm.features.private_network.files import SCRIPT, Survey
 from metalswarm.features.private_network.plan import FEATURE, objections
 from metalswarm.features.private_network.status import MeshStatus
@@ -213,7 +214,7 @@ def run(monkeypatch):
             calls.append((ssh.access.host, verb, "".join(re.findall(r"\[Peer\] # (\w)", stdin))))
 
         monkeypatch.setattr(Context, "ssh", SimpleNamespace(connect=connect))
-        monkeypatch.setattr(peers, "SCRIPT", SimpleNamespace(run=call))
+        monkeypatch.setattr(tunnel, "SCRIPT", SimpleNamespace(run=call))
         return ctx, calls
 
     return begin
@@ -223,7 +224,7 @@ def test_a_leaving_host_stays_a_peer_until_it_has_left_even_if_it_is_dead(load, 
     old = {name: host.access for name, host in load().hosts.items()}
     former = {name: Member("blue", one.address, frozenset(), "key", one.outer) for name, one in old.items()}
     ctx, calls = run(load({"a": HOSTS["a"], "b": HOSTS["b"], "d": "192.0.2.4"}), dead="c")
-    lists = peers.Peers().begin(ctx.fleet, lambda: former)
+    lists = tunnel.Peers().begin(ctx.fleet, lambda: former)
     lists.admit(ctx, "blue", "d", pytest.fail)
     lists.dismiss(ctx, "blue", "c", pytest.fail)
     assert [listed for host, _, listed in calls if host == "a"] == ["bcd", "bd"]
@@ -246,7 +247,7 @@ def test_a_leaving_host_is_a_peer_only_in_its_cluster_and_with_its_own_address_a
 ):
     ctx, calls = run(load(private_network={"addresses": {"b": "198.18.0.2"}}))
     leaving = replace(Member("blue", "198.18.0.4", frozenset(), "key", "192.0.2.4"), **changes)
-    lists, ssh = peers.Peers().begin(ctx.fleet, lambda: {name: leaving}), SimpleNamespace(access=ctx.access("a"))
+    lists, ssh = tunnel.Peers().begin(ctx.fleet, lambda: {name: leaving}), SimpleNamespace(access=ctx.access("a"))
     lists.install(ctx, ssh, FEATURE.spec(ctx.fleet, "a"))
     lists.send(ctx, ssh, "blue")
     assert calls == [("a", "install", listed), ("a", "peers", listed)]
@@ -255,7 +256,7 @@ def test_a_leaving_host_is_a_peer_only_in_its_cluster_and_with_its_own_address_a
 @pytest.mark.parametrize("cluster", ["blue", "removed"])
 def test_a_cluster_without_a_private_network_gets_no_peers(load, run, cluster):
     ctx, calls = run(load(private_network=False))
-    peers.Peers().send(ctx, SimpleNamespace(access=ctx.access("a")), cluster)
+    tunnel.Peers().send(ctx, SimpleNamespace(access=ctx.access("a")), cluster)
     assert calls == []
 
 
@@ -264,9 +265,9 @@ def test_a_new_seed_gives_each_present_member_its_own_new_key_and_no_key_to_a_jo
     ctx, _ = run(load(top={"seed_number": 2}))
     sent = {}
     script = SimpleNamespace(run=lambda ssh, verb, *_, stdin="", **__: sent.update({(ssh.access.host, verb): stdin}))
-    monkeypatch.setattr(peers, "SCRIPT", script)
-    peers.switch_keys(ctx, old, "blue")
-    peers.Peers().send(ctx, SimpleNamespace(access=ctx.access("a")), "blue")
+    monkeypatch.setattr(tunnel, "SCRIPT", script)
+    tunnel.switch_keys(ctx, old, "blue")
+    tunnel.Peers().send(ctx, SimpleNamespace(access=ctx.access("a")), "blue")
     seed, (a, b, c) = base64.b64decode(SEEDS["metalswarm:seed-2"]), (FEATURE.spec(ctx.fleet, one).own for one in "abc")
     assert {call: re.findall(r"Key = (\S+)", text) for call, text in sent.items() if text} == {
         ("a", "stage"): [private_key(seed, "blue", a), public_key(seed, "blue", b)],
@@ -279,10 +280,10 @@ def test_no_key_is_switched_until_all_hosts_have_the_new_ones(load, run):
     old, new = load(), load(top={"seed_number": 2})
     ctx, calls = run(new, dead="c")
     with pytest.raises(PlanRefused, match="keeps its keys"):
-        peers.switch_keys(ctx, old, "blue")
+        tunnel.switch_keys(ctx, old, "blue")
     assert {verb for _, verb, _ in calls} == {"stage"}
     ctx, calls = run(new)
-    peers.switch_keys(ctx, old, "blue")
+    tunnel.switch_keys(ctx, old, "blue")
     assert [verb for _, verb, _ in calls] == ["stage"] * 3 + ["switch"] * 3
 
 
@@ -294,8 +295,8 @@ def test_all_hosts_switch_their_keys_at_the_same_moment(load, run, monkeypatch):
         if verb == "switch":
             switched.append(together.wait())
 
-    monkeypatch.setattr(peers, "SCRIPT", SimpleNamespace(run=call))
-    peers.switch_keys(ctx, load(), "blue")
+    monkeypatch.setattr(tunnel, "SCRIPT", SimpleNamespace(run=call))
+    tunnel.switch_keys(ctx, load(), "blue")
     assert len(switched) == len(HOSTS)
 
 

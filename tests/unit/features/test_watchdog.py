@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 
-from metalswarm.features.watchdog.files import SCRIPT
+from metalswarm.features.watchdog.plan import SCRIPT
 
 OWN, OTHER = "mkkm6t7888lj9qtj80brg7vhb", "qvg91glgvpo3hskpuchucsdpz"
 REFUSAL = 'error="rpc error: code = PermissionDenied desc = Permission denied: node {} was removed from swarm"'

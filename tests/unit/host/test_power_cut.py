@@ -16,7 +16,7 @@ import pytest
 
 from metalswarm.commands.cluster_backup.backup import _PUT
 from metalswarm.features.backups.scripts import SCRIPTS
-from metalswarm.features.ssh_keys.files import _DELETE
+from metalswarm.features.ssh_keys.host import _DELETE
 from metalswarm.host import job, service
 from metalswarm.rollout import hooks
 from metalswarm.script_files import read_script

@@ -9,8 +9,7 @@ from metalswarm.docker.ahead import as_prepared
 from metalswarm.docker.package import RUNTIME_RULE, ensure_package, is_runtime_exposed
 from metalswarm.docker.spec import STARTED, EngineSpec
 from metalswarm.errors import Cancelled, HostError, HostFault
-from metalswarm.features.upgrade import packages
-from metalswarm.features.upgrade.packages import download_packages, left_over, upgrade_packages
+from metalswarm.features.upgrade.host import download_packages, left_over, upgrade_packages
 from metalswarm.host.job import JobFailed
 from metalswarm.host.package_managers import Apt
 from metalswarm.host.packages import PROXY
@@ -33,7 +32,7 @@ def host(tmp_path, monkeypatch):
             if done.rc:
                 raise JobFailed("upgrade failed", fault=HostFault.COMMAND, seen=done.stdout + done.stderr)
 
-        monkeypatch.setattr(packages, "run_job", run_without_systemd)
+        monkeypatch.setattr("metalswarm.features.upgrade.host.run_job", run_without_systemd)
         yield root
 
 
