@@ -10,7 +10,7 @@ from metalswarm.compose.projects.program import GET_COMPOSE, find_compose
 from metalswarm.compose.projects.project import Workspace, read_project
 from metalswarm.compose.source import Source, StackFiles, unread_override
 from metalswarm.compose.translating.adaptation import adaptable_parts
-from metalswarm.compose.translating.project_notes import default_passwords
+from metalswarm.compose.translating.project_notes import default_passwords, refuse_defaults
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.sections.docker import DockerStackSpec
 from metalswarm.settings.values.keys import Path as Place
@@ -80,6 +80,6 @@ def _read_for_docker(
         read_as=read_as,
         adaptable=adaptable_parts(documents) if read_as else (),
         missing_dotenv="" if dotenv.exists else dotenv.path,
-        faults=tuple(default_passwords(documents, values, dotenv, read_as)),
+        faults=tuple(refuse_defaults(default_passwords(documents, values, dotenv), dotenv, read_as)),
         notes=(unread,) if unread else (),
     )

@@ -1,6 +1,7 @@
 """Refusals of files that would let two servers of a known database write the same data."""
 
 import posixpath
+import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from pathlib import PurePosixPath
@@ -10,6 +11,9 @@ from metalswarm.compose.services.databases import data_directory, database_of, r
 from metalswarm.compose.services.volumes import UPDATE_KEYS, absolute, consumer_in, local_device, mounts_in
 from metalswarm.model.labels import DISPOSABLE, MIN_REPLICAS, PINNED, SHARED, STAYS_WITH
 from metalswarm.model.volume import Mount
+
+# PostgreSQL's home also has archives and certificates, which servers may share.
+_BESIDE_DATA = re.compile(r"/var/lib/postgresql/(?!(data|\d+)(/|$)).")
 
 
 def check_shared_data(service: CheckedService) -> None:
@@ -28,22 +32,26 @@ def check_one_server(services: Iterable[CheckedService]) -> None:
             _check_replicas(service, mount, harm)
             _check_order(service, harm)
             others = writers[_directory_of(mount, service)]
-            # Each host has its own directory, but a volume is bound to one host for all of its services.
-            if other := next((one for one in others if mount.kind != "bind" or one.fitting & service.fitting), None):
+            if other := next((other for other in others if _may_meet(service, other, mount)), None):
                 what = f"has the data of {other} too: {harm}"
                 service.refuse_update(("volumes",), what, "a volume of its own", value=mount.target)
             others.append(service)
+
+
+def _may_meet(service: CheckedService, other: CheckedService, mount: Mount) -> bool:
+    """Each host has its own directory, but a volume is bound to one host for all of its services."""
+    is_shared = _is_on_all_hosts(mount, service) or _is_on_all_hosts(mount, other)
+    return mount.kind != "bind" or is_shared or bool(service.fitting & other.fitting)
 
 
 def _check_replicas(service: CheckedService, mount: Mount, harm: str) -> None:
     """Replicas without a label that says how they use local files are refused elsewhere, for every image."""
     if service.tasks < 2:
         return
-    labels, is_global = service.labels, service.declared.is_global
-    is_on_all_hosts = _is_remote(mount) or (mount.kind == "bind" and labels.get(PINNED) == "false")
+    labels, is_on_all_hosts = service.labels, _is_on_all_hosts(mount, service)
     is_one_per_host = (service.deploy.get("placement") or {}).get("max_replicas_per_node") == 1
-    if is_global:
-        if _is_remote(mount):
+    if service.declared.is_global:
+        if is_on_all_hosts:
             service.refuse_update(("deploy", "mode"), f"gives it several tasks: {harm}", "replicated", value="global")
     elif is_on_all_hosts or labels.get(STAYS_WITH):
         service.refuse_update(("deploy", "replicas"), f"is too many: {harm}", "1", value=service.replicas)
@@ -75,8 +83,10 @@ def _is_lasting(mount: Mount) -> bool:
     return bool(mount.source) and "{{" not in mount.source and mount.labels.get(DISPOSABLE) != "true"
 
 
-def _is_remote(mount: Mount) -> bool:
+def _is_on_all_hosts(mount: Mount, service: CheckedService) -> bool:
     """Return True if all hosts may see the same files, as with NFS."""
+    if mount.kind == "bind":
+        return service.labels.get(PINNED) == "false"
     device = mount.options.get("device") and mount.options.get("type") != "tmpfs"
     return mount.driver != "local" or bool(device and not local_device(mount.options))
 
@@ -94,5 +104,6 @@ def _directory_of(mount: Mount, service: CheckedService) -> str:
 def _data_mounts(service: CheckedService) -> Iterator[Mount]:
     own = PurePosixPath(data_directory(service.settings))
     for mount in mounts_in(service.stack.name, service.stack.normal, service.settings):
-        if (database_of([mount.target]) or own.is_relative_to(mount.target)) and not mount.read_only:
+        is_usual = database_of([mount.target]) and not _BESIDE_DATA.match(mount.target)
+        if (is_usual or own.is_relative_to(mount.target)) and not mount.read_only:
             yield mount

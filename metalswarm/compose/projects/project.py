@@ -26,6 +26,7 @@ from metalswarm.compose.translating.project_notes import (
     build_commands,
     default_passwords,
     hidden_clients,
+    refuse_defaults,
     undecodable_values,
     unknown_sections,
     unset_in_ports,
@@ -47,6 +48,9 @@ from metalswarm.settings.problems import Problems
 from metalswarm.settings.reading.yaml_files import decode
 from metalswarm.settings.sections.docker import DockerStackSpec
 from metalswarm.settings.values.keys import Path as Place
+
+# Unlikely as a default, and valid in most places, such as a port.
+_OTHER_VALUE = "48613"
 
 
 @dataclass(frozen=True)
@@ -143,6 +147,7 @@ class _Project:
         self._from_files: list[tuple[str, str]] = []
         self._cut: list[str] = []
         self._emptied: list[str] = []
+        self._defaulted: list[str] = []
         self.documents: list[Mapping[str, Any]] = []
         self.first = self._files[0]
         self.folder = os.path.dirname(self.first)
@@ -176,12 +181,18 @@ class _Project:
         if {*reading.unset} - used and not (self._cut or self._emptied):
             self._cut.append("a value in an `env_file`")
         unset = tuple(name for name in reading.unset if name in used)
-        # Compose also names variables without effect, as in an inactive profile or an unused default.
-        with suppress(SettingsError):
-            filled = variables | dict.fromkeys(unset, "1")
-            if unset and self._run(self.first, files, filled).document == reading.document:
-                unset = ()
-        return replace(reading, unset=unset)
+
+        def has_effect(*names: str) -> bool:
+            """A variable has none in an inactive profile, an unused default or a value that a later file replaces."""
+            with suppress(SettingsError):
+                return (
+                    self._run(self.first, files, variables | dict.fromkeys(names, _OTHER_VALUE)).document
+                    != reading.document
+                )
+            return True
+
+        self._defaulted = [*filter(has_effect, default_passwords(self.documents, self._known, self.dotenv))]
+        return replace(reading, unset=unset if unset and has_effect(*unset) else ())
 
     def _run(self, shown: str, files: list[str], variables: Mapping[str, str], text: str = "") -> Reading:
         try:
@@ -277,9 +288,10 @@ class _Project:
         elif passwords := ", ".join(filter(PASSWORD.search, reading.unset)):
             yield Fault((), f"no value for {passwords} in {self.dotenv.path}", f"{given}; it may be empty")
         elif addresses := ", ".join(unset_in_ports(self.documents, reading.unset)):
-            what = f"no value for {addresses} in {self.dotenv.path}, so a port would be open to everyone"
+            harm = "a port would be open to everyone, or get a random number"
+            what = f"no value for {addresses} in {self.dotenv.path}, so {harm}"
             yield Fault((), what, f"{given}; it may be empty")
-        yield from default_passwords(self.documents, self._known, self.dotenv, ReadAs.COMPOSE)
+        yield from refuse_defaults(self._defaulted, self.dotenv, ReadAs.COMPOSE)
         for what in self._cut:
             allowed = (
                 "single quotes around the value to keep the word, `${NAME:-}` for an optional variable, or no such word"

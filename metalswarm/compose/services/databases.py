@@ -43,18 +43,28 @@ DATABASES = {
     "rabbitmq": Database("rabbitmq", ("/var/lib/rabbitmq",), ("RABBITMQ_DEFAULT_PASS",), "rabbitmqctl change_password"),
 }
 
-# Whole names, because `postgres-backup` is no server. Their directories are listed if `DATABASES` does not tell them.
-_POSTGRES_DATA = "/var/lib/postgresql/data"
+# The server's program by the whole name of its image, because `postgres-backup` is no server.
 _SERVER_IMAGES = {
-    **dict.fromkeys(("postgres", "postgresql", "postgis", "pgvector", "pgvecto-rs", "timescaledb"), _POSTGRES_DATA),
+    **dict.fromkeys(("postgres", "postgresql", "postgis", "pgvector", "pgvecto-rs"), "postgres"),
+    **dict.fromkeys(("timescaledb", "timescaledb-ha"), "postgres"),
+    **dict.fromkeys(("redis", "redis-stack", "redis-stack-server"), "redis-server"),
+    **dict.fromkeys(("mongo", "mongodb"), "mongod"),
+    "mysql": "mysqld",
+    "mariadb": "mariadbd",
+    "rabbitmq": "rabbitmq-server",
+    "valkey": "valkey-server",
+}
+# By image or program, where `DATABASES` does not tell the exact directory.
+_DATA_DIRECTORIES = {
     "timescaledb-ha": "/home/postgres/pgdata/data",
-    **dict.fromkeys(("mysql", "mariadb", "mongo", "mongodb", "rabbitmq"), ""),
-    **dict.fromkeys(("redis", "redis-stack", "redis-stack-server", "valkey"), "/data"),
+    "postgres": "/var/lib/postgresql/data",
+    "redis-server": "/data",
+    "valkey-server": "/data",
 }
 # A server's program where a command begins, also in a script and behind the entry point of its image.
 _SERVER_COMMAND = re.compile(
-    r"(^|[;&\n]|\b(ba)?sh -\w*c )\s*(exec\s+)?(\S*entrypoint\.sh\s+)?(\S*/)?"
-    r"(postgres|mysqld|mariadbd|mongod|rabbitmq-server|redis-server|valkey-server)(\s|$)"
+    r"(^|[;&]|(?<!\\)\n|\b(ba)?sh -\w*c )\s*(exec\s+)?(\S*entrypoint\.sh\s+)?(\S*/)?"
+    rf"(?P<program>{'|'.join(sorted({*_SERVER_IMAGES.values()}))})(\s|$)"
 )
 
 
@@ -70,15 +80,22 @@ def database_of(paths: Collection[str], image: str = "") -> str:
 
 def runs_database(service: Mapping[str, Any]) -> bool:
     """Return True if a container runs the server of a database. Such an image also has the clients, which jobs use."""
-    command = [*(service.get("entrypoint") or ()), *(service.get("command") or ())]
-    if command and not command[0].startswith("-"):
-        return bool(_SERVER_COMMAND.search(" ".join(command)))
-    return _image_of(service) in _SERVER_IMAGES
+    return bool(_server_of(service))
 
 
 def data_directory(service: Mapping[str, Any]) -> str:
-    """Return the directory of a server's files, if its image's name or its variables tell it; else an empty string."""
-    return (service.get("environment") or {}).get("PGDATA") or _SERVER_IMAGES.get(_image_of(service), "")
+    """Return the directory of a server's files, if its variables or its kind tell it; else an empty string."""
+    server = _server_of(service)
+    usual = server and _DATA_DIRECTORIES.get(_image_of(service), _DATA_DIRECTORIES.get(server, ""))
+    return (service.get("environment") or {}).get("PGDATA") or usual
+
+
+def _server_of(service: Mapping[str, Any]) -> str:
+    command = [*(service.get("entrypoint") or ()), *(service.get("command") or ())]
+    if command and not command[0].startswith("-"):
+        match = _SERVER_COMMAND.search(" ".join(command))
+        return match["program"] if match else ""
+    return _SERVER_IMAGES.get(_image_of(service), "")
 
 
 def _image_of(service: Mapping[str, Any]) -> str:

@@ -22,7 +22,7 @@ _PROPERTY = (
 PASSWORD = re.compile(rf"({_CREDENTIAL})\d*(?=_|$)(?!.*_({_PROPERTY})(_|$))", re.IGNORECASE)
 """Finds the names of variables that hold a credential. A later word may say that one only describes a credential."""
 
-_WITH_DEFAULT = re.compile(r"\$\{(\w+)(:?)-[^}]")
+_WITH_DEFAULT = re.compile(r"\$\{(\w+)(:?)-(?=\$\{?(\w+)|[^}])")
 _SECTIONS = ("configs", "include", "name", "networks", "secrets", "services", "version", "volumes")
 # Servers that filter or log by the client's address: FTP, SSH, mail, DNS, HTTPS, syslog and SIP.
 _ADDRESS_MATTERS = frozenset((21, 22, 25, 53, 110, 143, 443, 465, 514, 587, 601, 853, 993, 995, 5060, 5061, 6514))
@@ -34,13 +34,17 @@ def used_defaults(documents: Sequence[Mapping[str, Any]], values: Mapping[str, s
         yield f"there is no {dotenv}, so the defaults of {names} are used. Create it, empty if they are right"
 
 
-def default_passwords(
-    documents: Sequence[Mapping[str, Any]], values: Mapping[str, str], dotenv: Dotenv, read_as: ReadAs | None
-) -> Iterator[Fault]:
-    """Refuse the passwords that get their default, as in a new clone or after a typing error in `.env`."""
+def default_passwords(documents: Sequence[Mapping[str, Any]], values: Mapping[str, str], dotenv: Dotenv) -> set[str]:
+    """Return the passwords that get their default, as in a new clone or after a typing error in `.env`."""
+    if dotenv.exists and not dotenv.names:
+        return set()
     assigned = (text for key, text in _assignments(documents) if PASSWORD.search(key))
-    names = {*filter(PASSWORD.search, _with_default(texts([*documents]), values)), *_with_default(assigned, values)}
-    if not names or (dotenv.exists and not dotenv.names):
+    return {*filter(PASSWORD.search, _with_default(texts([*documents]), values)), *_with_default(assigned, values)}
+
+
+def refuse_defaults(names: Collection[str], dotenv: Dotenv, read_as: ReadAs | None) -> Iterator[Fault]:
+    """Refuse the result of :func:`default_passwords`."""
+    if not names:
         return
     harm = f"{names_in_short(sorted(names))} would get the default that anybody can read"
     if dotenv.exists:
@@ -56,9 +60,10 @@ def password_cure(read_as: ReadAs | None) -> str:
 
 
 def _with_default(written: Iterable[str], values: Mapping[str, str]) -> set[str]:
-    """With a colon, an empty value gets the default too."""
+    """With a colon, an empty value gets the default too. The value of another variable is no published default."""
     uses = (use for text in written for use in _WITH_DEFAULT.findall(text.replace("$$", "")))
-    return {name for name, colon in uses if name not in values or (colon and not values[name])}
+    published = ((name, colon) for name, colon, other in uses if not values.get(other))
+    return {name for name, colon in published if name not in values or (colon and not values[name])}
 
 
 def _assignments(documents: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, str]]:

@@ -47,3 +47,14 @@ def test_an_unread_override_is_named_also_where_compose_does_not_run(tmp_path):
     assert [note.text for note in prepared.findings if "override" in note.text] == [
         "shop: shop/compose.override.yaml is not read; add it to `files` of the stack if you need it"
     ]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        db("environment: {POSTGRES_PASSWORD: '${DB_PASSWORD:-${MAIN}}'}"),
+        db("user: a") + "  admin: {image: a, profiles: [dev], environment: {A: '${ADMIN_PASSWORD:-admin}'}}",
+    ],
+)
+def test_a_default_that_reaches_no_service_is_accepted(tmp_path, text):
+    assert [*services(prepare(tmp_path, {"compose.yaml": text, ".env": "MAIN=made-up"}))] == ["db"]

@@ -10,7 +10,7 @@ from tests.unit.compose.projects import db
 
 def is_refused(name: str) -> bool:
     document = read_document(db(f"environment: {{A: '${{{name}:-changeme}}'}}"))
-    return bool([*default_passwords([document], {}, Dotenv(".env", False, frozenset()), None)])
+    return bool(default_passwords([document], {}, Dotenv(".env", False, frozenset())))
 
 
 @pytest.mark.parametrize(

@@ -102,6 +102,7 @@ def test_another_service_may_mount_the_files_of_a_database(tmp_path, other):
 
 
 NFS = "{driver_opts: {type: nfs, o: addr=nas.test, device: ':/pg'}}"
+HOME = "/var/lib/postgresql"
 APART = "labels: {metalswarm.stays-with: ''}"
 
 
@@ -131,6 +132,12 @@ def twice(image, target):
             "too",
         ),
         (postgres("db") + postgres("other", "entrypoint: docker-entrypoint.sh, command: postgres"), PLAIN, "too"),
+        (
+            bound_to("db", "/nas/pg", "deploy: {mode: global, labels: [metalswarm.pinned=false]}"),
+            PLAIN,
+            "several tasks",
+        ),
+        (twice("postgres:18", HOME).replace("'postgres:18'", "own, command: postgres", 1), PLAIN, "shop_db too"),
         (twice("redis:8", "/data"), PLAIN, "shop_db too"),
         (twice("timescale/timescaledb-ha:pg17", "/home/postgres/pgdata"), PLAIN, "shop_db too"),
     ],
@@ -149,6 +156,9 @@ def on(host):
     ("services", "volume"),
     [
         (postgres("db"), NFS),
+        (twice("postgres:17", f"{HOME}/archive"), PLAIN),
+        (twice("redis:8", "/data").replace("volumes", "command: redis-cli --rdb /data/a, volumes"), SHARED),
+        (postgres("db") + postgres("other", r'command: [sh, -c, "pg_dump \\\n postgres"]'), PLAIN),
         (postgres("db", "deploy: {mode: global}"), PLAIN),
         (postgres("db", "deploy: {update_config: {order: start-first}}"), PLAIN),
         (postgres("db", f"deploy: {{replicas: 2, {APART}, placement: {{max_replicas_per_node: 1}}}}"), PLAIN),
