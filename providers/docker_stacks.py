@@ -1,7 +1,7 @@
 """DockerStacks: all Docker stacks of a cluster, because one may need the networks or ports of another."""
 
 import os
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
@@ -28,6 +28,11 @@ from metalswarm.runtime.server.unfinished import Unfinished
 from metalswarm.volumes.previews.announce import describe_binding
 
 
+def _note_steps(cluster: str, steps: Iterable[Step]) -> None:
+    for step in steps:
+        process.preview.note_line(step.about([cluster], f"{cluster}: {step}"))
+
+
 class DockerStacksProvider(HostResource):
     # A refresh compares the stored inputs, which have `notes` in format 6.
     quiet = ("plan", "findings", "notes", "new_passwords")
@@ -44,6 +49,8 @@ class DockerStacksProvider(HostResource):
     def check(self, olds: dict[str, Any], news: dict[str, Any]) -> CheckResult:
         last, now = plans_in(olds or {}), plans_in(news)
         process.preview.note_stacks(str(news["cluster"]), last, now, map(read_remark, plain(news).get("findings", ())))
+        if not olds:  # Pulumi asks for no diff of a new resource
+            _note_steps(str(news["cluster"]), describe_unasked_images(last, now))
         return super().check(olds, news)
 
     def validate(self, olds: dict[str, Any], news: dict[str, Any]) -> list[CheckFailure]:
@@ -151,8 +158,7 @@ class DockerStacksProvider(HostResource):
             lines.append(Step("services and volumes are checked, because the refresh could not read them"))
         process.preview.note_deployed(str(news["cluster"]), record, logins=record.has_other_logins(news))
         unasked = describe_unasked_images(record.plans, {name: plans[name] for name in plans if name not in stopped})
-        for line in (*lines, *describe_handovers(record.plans, plans), *unasked):
-            process.preview.note_line(line.about([str(news["cluster"])], f"{news['cluster']}: {line}"))
+        _note_steps(str(news["cluster"]), (*lines, *describe_handovers(record.plans, plans), *unasked))
         return ("services",) if lines else ()
 
     def _has_manager(self, props: dict[str, Any]) -> bool:

@@ -8,6 +8,7 @@ import pytest
 from metalswarm.model.service import Service
 from tests.simulator.edits import WEB
 from tests.simulator.hosts import DATA
+from tests.simulator.simulation import Simulation, database
 from tests.simulator.test_guards import start as start  # the fixture
 
 SERVICE, VOLUME = "jobs_queue", "jobs_queue-data"
@@ -47,6 +48,13 @@ def mounted(user):
 
 def preview(user):
     return "\n".join(user.simulation.up(preview=True).report.lines)
+
+
+def test_the_first_preview_of_a_cluster_names_the_images_too():
+    with Simulation(managers=1, workers=2).running() as simulation:
+        simulation.stacks["shop"] = database()
+        lines = simulation.up(preview=True).report.lines
+    assert "blue: if an image declares a volume, its service gets a bound one and stops first (shop_db)" in lines
 
 
 def test_the_data_outlasts_a_restart_a_release_and_a_move(start):
