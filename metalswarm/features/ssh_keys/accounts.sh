@@ -1,5 +1,5 @@
 # Lists the files with authorized keys of all accounts. Argument: the SSH user.
-# shellcheck shell=sh disable=SC2154 # `files.py` puts `key_files` and `connection` before this text
+# shellcheck shell=sh disable=SC2154 # `host.py` puts `key_files` and `connection` before this text
 set -eu
 login=$1
 
