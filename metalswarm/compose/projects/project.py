@@ -183,7 +183,7 @@ class _Project:
         unset = tuple(name for name in reading.unset if name in used)
 
         def has_effect(*names: str) -> bool:
-            """A variable has none in an inactive profile, an unused default or a value that a later file replaces."""
+            """Return False for variables in an inactive profile, an unused default or a replaced value."""
             with suppress(SettingsError):
                 return (
                     self._run(self.first, files, variables | dict.fromkeys(names, _OTHER_VALUE)).document

@@ -57,6 +57,7 @@ markers = st.builds(
 )
 boot_sights = st.builds(
     BootState,
+    host=st.text(),
     power_on=st.booleans(),
     marker=st.one_of(markers, st.sampled_from(MissingMarker)),
     owner=st.just(OURS),
