@@ -39,7 +39,7 @@ def check_one_server(services: Iterable[CheckedService]) -> None:
 
 
 def _may_meet(service: CheckedService, other: CheckedService, mount: Mount) -> bool:
-    """Each host has its own directory, but a volume is bound to one host for all of its services."""
+    """Return False if the services have their directories on different hosts. A volume keeps its users together."""
     is_shared = _is_on_all_hosts(mount, service) or _is_on_all_hosts(mount, other)
     return mount.kind != "bind" or is_shared or bool(service.fitting & other.fitting)
 
@@ -61,7 +61,7 @@ def _check_replicas(service: CheckedService, mount: Mount, harm: str) -> None:
 
 
 def _check_order(service: CheckedService, harm: str) -> None:
-    """A binding overrides the order, and a minimum has its own refusal."""
+    """Refuse `start-first`, unless a binding overrides it. A service with a minimum has its own refusal."""
     if (
         MIN_REPLICAS in service.labels
         or consumer_in(service.stack.name, service.stack.normal, service.name).stops_first
@@ -79,7 +79,7 @@ def _is_server(service: CheckedService) -> bool:
 
 
 def _is_lasting(mount: Mount) -> bool:
-    """A name like `data-{{.Task.Slot}}` asks for a volume for each task."""
+    """Return False for a cache, and for a name like `data-{{.Task.Slot}}`, which gives each task its own volume."""
     return bool(mount.source) and "{{" not in mount.source and mount.labels.get(DISPOSABLE) != "true"
 
 
