@@ -23,11 +23,12 @@ FILES = {
 
 
 def writer(mount, **deploy):
-    """Return a service on n2 that goes on writing for 5 s after its signal, like a database at its checkpoint."""
-    slow = DB["command"][-1].replace("busybox sleep 1;", "busybox sleep 5;")
+    """Return a service on n2 that goes on writing for 15 s after its signal, like a database at its checkpoint."""
+    slow = DB["command"][-1].replace("busybox sleep 1;", "busybox sleep 15;")
     placement = {"constraints": ["node.hostname == n2"]}
     command = [*DB["command"][:-1], slow]
-    return {**DB, "command": command, "volumes": [f"{mount}:/data"], "deploy": {"placement": placement, **deploy}}
+    keys = {"command": command, "stop_grace_period": "30s", "volumes": [f"{mount}:/data"]}
+    return {**DB, **keys, "deploy": {"placement": placement, **deploy}}
 
 
 def turns(db, service):
