@@ -5,6 +5,7 @@ import os
 import subprocess
 from collections.abc import Collection, Mapping
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -120,7 +121,7 @@ def test_validate_and_init_know_from_the_state_that_a_cluster_runs_without_one(
     Path("state.json").write_text(json.dumps(state))
     ask_pulumi(tmp_path, "stack", "import", "--file", "state.json")
     assert validate() == (0, False)
-    _, loaded = init._load(tmp_path / "Pulumi.dev.yaml")
+    _, loaded = init._load(SimpleNamespace(root=tmp_path, stack="dev", stack_file=tmp_path / "Pulumi.dev.yaml"))
     assert loaded
     assert not loaded.clusters["blue"].private_network
 
