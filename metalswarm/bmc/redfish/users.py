@@ -98,6 +98,8 @@ class RedfishAccount:
             except (Silence, Hangup, Garbled) as error:
                 # The BMC may have opened a session whose id was lost. It expires when idle.
                 tried.append(f"open a session: {error}")
+                if seen and limit.passed:  # the last attempt had too little time, so the earlier answer is the cause
+                    break
                 raise failure(
                     self._address, BmcFault.TIMEOUT, "no answer to a login", tried=tried, seen=str(error)
                 ) from None

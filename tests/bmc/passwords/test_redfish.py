@@ -85,6 +85,16 @@ def test_one_without_a_free_session_is_waited_for_and_then_named(bench: Bench) -
     assert bench.bmc.wrong == 0
 
 
+def test_a_login_that_the_timeout_cuts_short_does_not_hide_the_lack_of_sessions(bench: Bench) -> None:
+    login = {"method": "POST", "path": "Sessions"}
+    bench.bmc.fault({"match": login, "action": "answer", "message": "Base.1.8.SessionLimitExceeded", "count": 1})
+    bench.bmc.fault({"match": login, "action": "hang"})
+    with pytest.raises(BmcError) as caught:
+        bench.change()
+    assert caught.value.fault is BmcFault.NO_SLOT
+    assert "SessionLimitExceeded" in caught.value.seen
+
+
 @pytest.mark.parametrize("action", ["hang", "lose", "drop"])
 def test_an_answer_that_never_comes_is_found_out_by_a_login(bench: Bench, action: str) -> None:
     """Whether the password was set (`lose`) or not: old or new works after the next call, and nothing is locked."""
