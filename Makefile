@@ -28,7 +28,7 @@ test:  ## lint, unit, BMC and simulator tests, and the main engine tests; needs 
 	@$(TOOLS) test $(if $(MINUTES),--minutes $(MINUTES))
 
 test-integration:  ## the other engine tests, the browser, and the main path on virtual servers (as root)
-	@$(TOOLS) test --suite integration
+	@$(TOOLS) test --suite integration $(if $(MINUTES),--minutes $(MINUTES))
 
 test-long:  ## the long tests (as root); MINUTES=15 sets a time budget
 	@$(TOOLS) test --suite long $(if $(MINUTES),--minutes $(MINUTES))

@@ -103,7 +103,7 @@ def main() -> int:
     parser.add_argument("--full", action="store_true", help="test: with every long test")
     parser.add_argument("--changed", action="store_true", help="test: with the stories and the changed long tests")
     parser.add_argument("--folder", help="test: only what is about this folder, on virtual servers")
-    parser.add_argument("--minutes", type=float, help="test: with the long tests that end within this time")
+    parser.add_argument("--minutes", type=float, help="test: time budget; without --suite, of all three suites")
     options = parser.parse_args()
     if options.minutes is not None and not options.minutes > 0:
         parser.error("argument --minutes: must be above 0")

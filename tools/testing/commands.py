@@ -54,7 +54,8 @@ def run_tests(
     """Prepare this machine and run tests; return an exit code. A run of all suites can be resumed.
 
     :param folder: run only the long tests that cover this directory.
-    :param minutes: time budget of the long tests, after their preparation; with all suites, of the whole run.
+    :param minutes: time budget of the long tests, after their preparation; with other suites, of the whole run.
+        It leaves out only tests of the last suite.
     :param only_due: of the long tests, run only the stories and those whose sources have changed since they passed.
     :raises ToolError: this machine cannot run the tests.
     """
@@ -73,7 +74,7 @@ def run_tests(
     if "quick" in suites:
         _quick(run)
     if "integration" in suites:
-        _integration(run)
+        _integration(run, started + minutes * 60 if minutes and "long" not in suites else None)
     if "long" in suites:
         _long(run, folder, minutes, started if suites == SUITES else None, only_due=only_due)
     results = run.results if minutes else counting_flaky(run.results)
@@ -175,7 +176,8 @@ def _quick_checks() -> list[Check]:
     ]
 
 
-def _integration(run: Run) -> None:
+def _integration(run: Run, until: float | None) -> None:
+    """Run the tests with other programs, then the engine and lab tests that end before `until`."""
     say(
         "Missing Debian packages are installed and stay: the lab's, Chromium, dnsmasq-base, nftables, "
         "restic, rsync and openssh-server."
@@ -188,8 +190,11 @@ def _integration(run: Run) -> None:
         # More workers than CPUs, because many of these tests wait for timeouts.
         programs = _unit("tests with other programs", "integration", 4, *_UNIT)
         run.check([programs, _unit("BMC tests with other programs", "integration", 2, _BMC), go], lanes=2)
-        checks = [_of_group(group) for group in _groups(run, "integration", "tests/engine", "tests/lab")]
-        run.check(sorted(checks, key=lambda check: -check.seconds), lanes=2, fills=True)
+        groups = _groups(run, "integration", "tests/engine", "tests/lab")
+        checks = [_of_group(group) for group in in_order(groups, changed_files(ROOT), commit_day(ROOT))]
+        # Longest first, the lanes end together. With a time budget, the same short jobs would then never run.
+        checks.sort(key=lambda check: not check.lengthy if until else -check.seconds)
+        run.check(checks, lanes=2, until=until, fills=True)
 
 
 def _long(run: Run, folder: str | None, minutes: float | None, since: float | None, *, only_due: bool = False) -> None:

@@ -108,8 +108,8 @@ class Run:
             environment = {**check.environment, "PYTEST_ADDOPTS": "", "METALSWARM_TEST_COMMIT": ""}
             job = Job(name, check.command, seconds=check.seconds, environment=environment, inherits=self._locks)
             job.alone = check.alone
-            # The end of a time budget must not hide a job that hangs.
-            job.timeout = 120 + 4 * check.seconds if until else max(_TIMEOUT, 3 * check.seconds)
+            # The end of a time budget must not hide a job that hangs. On a busy machine, jobs take five times as long.
+            job.timeout = 300 + 6 * check.seconds if until else max(_TIMEOUT, 3 * check.seconds)
             self._rows(job.name).unlink(missing_ok=True)
             self._rows(job.name).with_suffix(".size").write_text("0")
             if "pytest" in job.command:

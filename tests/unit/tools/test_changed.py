@@ -50,7 +50,7 @@ def root(tmp_path, monkeypatch):
 def make(monkeypatch):
     """Give a function that runs the tests in the current directory, and returns the exit code and the jobs that ran."""
     for name in ("_require", "_quick", "_integration"):
-        monkeypatch.setattr(commands, name, lambda _: None)
+        monkeypatch.setattr(commands, name, lambda *_: None)
     monkeypatch.setattr(commands, "_prepared", lambda *_: True)
     monkeypatch.setattr(commands, "_groups", lambda *_: GROUPS)
     monkeypatch.setattr(commands, "_durations", dict)

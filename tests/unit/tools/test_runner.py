@@ -81,7 +81,7 @@ def test_a_second_run_tells_flaky_tests_from_broken_ones(run):
 def full_run(run, tmp_path, monkeypatch):
     """Give `make test-full` on a prepared machine, with one module as its only job."""
     for name in ("_require", "_quick", "_integration"):
-        monkeypatch.setattr(commands, name, lambda _: None)
+        monkeypatch.setattr(commands, name, lambda *_: None)
     for name in ("_RESULTS", "_DURATIONS", "LOGS"):
         monkeypatch.setattr(commands, name, tmp_path / name)
     monkeypatch.setattr(commands, "fingerprint", lambda _: "")
