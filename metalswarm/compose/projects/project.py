@@ -17,6 +17,7 @@ from metalswarm.compose.meaning import ReadAs
 from metalswarm.compose.output_cache import OutputCache
 from metalswarm.compose.projects.built_images import tag_built_images
 from metalswarm.compose.projects.program import FIXED_VARIABLES, Reading, find_compose, read_with_compose
+from metalswarm.compose.projects.secret_files import assignments_in
 from metalswarm.compose.source import Dotenv, Fault, Source, read_file, secret_values, unread_override
 from metalswarm.compose.syntax.document import check_aliases, entries, read_document, texts, write_document
 from metalswarm.compose.syntax.variables import escape, substitute
@@ -145,6 +146,7 @@ class _Project:
         self._environment = spec.environment
         self._texts: dict[str, str] = {}
         self._from_files: list[tuple[str, str]] = []
+        self._env_files: list[list[tuple[str, str]]] = []
         self._cut: list[str] = []
         self._emptied: list[str] = []
         self._defaulted: list[str] = []
@@ -191,7 +193,8 @@ class _Project:
                 )
             return True
 
-        self._defaulted = [*filter(has_effect, default_passwords(self.documents, self._known, self.dotenv))]
+        defaulted = default_passwords(self.documents, self._known, self.dotenv, self._env_files)
+        self._defaulted = [*filter(has_effect, defaulted)]
         return replace(reading, unset=unset if unset and has_effect(*unset) else ())
 
     def _run(self, shown: str, files: list[str], variables: Mapping[str, str], text: str = "") -> Reading:
@@ -248,6 +251,9 @@ class _Project:
         self._texts[path] = text
         self.documents.append(document)
         for _, service in entries(document, "services"):
+            # The other texts of the long syntax, such as `required`, name no file.
+            env_files = self._paths(base, [*texts(service.get("env_file"))])
+            self._env_files.append([line for file in env_files for line in assignments_in(self._root / file)])
             extends = service.get("extends")
             for file in self._paths(base, extends.get("file") if isinstance(extends, Mapping) else None):
                 self._follow(file, os.path.dirname(file))

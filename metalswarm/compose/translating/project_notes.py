@@ -34,12 +34,23 @@ def used_defaults(documents: Sequence[Mapping[str, Any]], values: Mapping[str, s
         yield f"there is no {dotenv}, so the defaults of {names} are used. Create it, empty if they are right"
 
 
-def default_passwords(documents: Sequence[Mapping[str, Any]], values: Mapping[str, str], dotenv: Dotenv) -> set[str]:
-    """Return the passwords that get their default, as in a new clone or after a typing error in `.env`."""
+def default_passwords(
+    documents: Sequence[Mapping[str, Any]],
+    values: Mapping[str, str],
+    dotenv: Dotenv,
+    env_files: Iterable[Sequence[tuple[str, str]]] = (),
+) -> set[str]:
+    """Return the passwords that get their default, as in a new clone or after a typing error in `.env`.
+
+    :param env_files: for each service, the names and written values in these files. A line can use earlier ones.
+    """
     if dotenv.exists and not dotenv.names:
         return set()
-    assigned = (text for key, text in _assignments(documents) if PASSWORD.search(key))
-    return {*filter(PASSWORD.search, _with_default(texts([*documents]), values)), *_with_default(assigned, values)}
+    uses = [("", str(text), values) for text in texts([*documents])]
+    uses += [(key, text, values) for key, text in _assignments(documents)]
+    uses += [(*line, {**dict(lines[:at]), **values}) for lines in env_files for at, line in enumerate(lines)]
+    defaulted = ((key, name) for key, text, known in uses for name in _with_default([text], known))
+    return {name for key, name in defaulted if PASSWORD.search(key) or PASSWORD.search(name)}
 
 
 def refuse_defaults(names: Collection[str], dotenv: Dotenv, read_as: ReadAs | None) -> Iterator[Fault]:

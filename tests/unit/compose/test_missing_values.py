@@ -34,6 +34,32 @@ def test_the_name_in_the_container_shows_a_password_too(tmp_path, given):
     assert "so DB would get the default" in problem
 
 
+@pytest.mark.parametrize("given", ["db.env", "[db.env]", "[{path: db.env, required: true}]"])
+@pytest.mark.parametrize(
+    ("line", "name"),
+    [("POSTGRES_PASSWORD=${DB:-changeme}", "DB"), ('export PASSWORD="${PASSWORD:-changeme}"\r', "PASSWORD")],
+)
+def test_a_default_password_in_an_env_file_is_refused(tmp_path, given, line, name):
+    (problem,) = refusals(tmp_path, {"compose.yaml": db(f"env_file: {given}"), "db.env": f"TZ=UTC\n{line}\n"})
+    assert f"there is no shop/.env, so {name} would get the default" in problem
+
+
+@pytest.mark.parametrize(
+    ("lines", "dotenv", "password"),
+    [
+        ("PASSWORD=${DB:-changeme}", "DB=made-up", "made-up"),
+        ("PASSWORD=${DB:-changeme}", "", "changeme"),
+        ("DB=made-up\nPASSWORD=${DB:-changeme}", "TZ=UTC", "made-up"),
+        ("# PASSWORD=${DB:-changeme}\nPASSWORD=made-up", "TZ=UTC", "made-up"),
+        ("PASSWORD=${DB:-changeme}\nPASSWORD=made-up", "TZ=UTC", "made-up"),
+    ],
+)
+def test_an_env_file_whose_password_has_a_value_is_accepted(tmp_path, lines, dotenv, password):
+    prepared = prepare(tmp_path, {"compose.yaml": db("env_file: db.env"), "db.env": lines, ".env": dotenv})
+    assert not prepared.harms
+    assert services(prepared)["db"]["environment"]["PASSWORD"] == password
+
+
 @pytest.mark.parametrize("port", ["'${BIND}:6379:6379'", "{target: 6379, published: 6379, host_ip: $BIND}"])
 def test_an_address_without_a_value_does_not_open_its_port(tmp_path, port):
     (problem,) = refused(tmp_path, db(f"ports: [{port}]"), "BIND_IP=127.0.0.1")
