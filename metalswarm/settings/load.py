@@ -62,7 +62,7 @@ def resolve(intent: Intent, inventory: Inventory, owner: str, unencrypted: Unenc
         members[_checked(pool).cluster].update(_checked(pool).hosts)
     clusters = {
         name: _cluster(
-            name, _checked(model), members[name], intent.seed_number, _tunnels(name, intent, inventory, unencrypted)
+            name, _checked(model), members[name], intent.seed_number, _is_exposed(name, intent, inventory), unencrypted
         )
         for name, model in intent.clusters.items()
     }
@@ -99,24 +99,25 @@ def resolve(intent: Intent, inventory: Inventory, owner: str, unencrypted: Unenc
     return with_derived(fleet)
 
 
-def _tunnels(name: str, intent: Intent, inventory: Inventory, unencrypted: Unencrypted) -> PrivateNetwork | None:
-    """Return the private network of a cluster. Without a setting, a new one with a public address has it."""
+def _is_exposed(name: str, intent: Intent, inventory: Inventory) -> bool:
+    """Return True if a cluster has a public address, and no setting decides about its private network."""
     model = _checked(intent.clusters[name])
     # With `swarm.interface`, the user has chosen the swarm's network.
     if "private_network" in model.model_fields_set or model.swarm.interface:
-        return model.private_network
+        return False
     pools = (pool for pool in intent.pools.values() if pool and pool.cluster == name)
     hosts = ((inventory.facts[host].access, pool.network) for pool in pools for host in pool.hosts)
-    is_public = any(
+    return any(
         has_public_address(access, resolve_network(network, access, intent.boot.values()) if network else None)
         for access, network in hosts
     )
-    return PrivateNetwork() if is_public and (model.id or name) not in unencrypted() else None
 
 
 def _cluster(
-    name: str, model: ClusterModel, members: set[str], seed_number: int, tunnels: PrivateNetwork | None
+    name: str, model: ClusterModel, members: set[str], seed_number: int, is_exposed: bool, unencrypted: Unencrypted
 ) -> ClusterSpec:
+    lacks_tunnels = is_exposed and (model.id or name) in unencrypted()
+    tunnels = PrivateNetwork() if is_exposed and not lacks_tunnels else model.private_network
     managers = tuple(model.managers)
     nodes = model.manager.nodes if model.manager.nodes is not None else model.managers
     servers = tuple(model.consul.servers if model.consul.servers is not None else managers)
@@ -136,6 +137,7 @@ def _cluster(
         safe_updates=model.safe_updates,
         https=model.https,
         private_network=tunnels,
+        lacks_private_network=lacks_tunnels,
         workloads=model.workloads.model_dump(mode="json", exclude_unset=True),
     )
 

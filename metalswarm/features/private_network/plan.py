@@ -13,7 +13,7 @@ from metalswarm.host.script import revision_of
 from metalswarm.settings.checking.exposure import is_public
 from metalswarm.settings.checking.networks import parse_address
 from metalswarm.settings.sections.private_network import INTERFACE
-from metalswarm.settings.spec import Fleet, HostSpec, OnLeave, Purpose
+from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec, OnLeave, Purpose
 
 # The headers of IP, UDP and WireGuard.
 _IPV4_BYTES, _IPV6_BYTES = 60, 80
@@ -43,19 +43,19 @@ class PrivateNetworkFeature(ProgramFeature[TunnelSpec]):
         return Step(f"private network: {'; '.join(text for text, due in changes.items() if due) or 'it is updated'}")
 
     def describe_services(self, old: Fleet, new: Fleet, updates: Mapping[str, StacksUpdate]) -> Iterator[Step]:
-        """Name the first hosts that would have given a new cluster the private network for their `address`."""
-        for id_ in sorted(old.clusters.keys() & new.clusters.keys()):
-            was, will = (
-                [one.name for one in fleet.members(id_) if is_public(one.access.address)] for fleet in (old, new)
-            )
-            if will and not (was or new.clusters[id_].private_network):
-                yield Step(
-                    f"{new.clusters[id_].name}: its traffic to the public addresses of {', '.join(will)} is not "
-                    "encrypted, because only a new cluster can get a private network"
-                )
+        return (Step(text) for _, text in _new_clear_text(old, new))
 
     def refusals(self, old: Fleet, new: Fleet, erased: Collection[str]) -> Iterator[str]:
-        """Refuse a direct move into or out of a private network: a host gets its features before it leaves."""
+        """Refuse clear text that nobody has chosen, and a direct move into or out of a private network.
+
+        A host gets its features before it leaves.
+        """
+        for exposed, text in _new_clear_text(old, new):
+            if exposed.lacks_private_network:
+                yield (
+                    f"{text}\n  next: give these hosts a private `address`, and the public one as `ssh.address`; or "
+                    f"put them into a new cluster. To accept clear text, set `clusters.{exposed.name}.{NAME}: false`"
+                )
         for cluster in sorted(old.clusters.keys() & new.clusters.keys()):
             for was in old.members(cluster):
                 name, now = was.name, new.hosts.get(was.name)
@@ -72,6 +72,16 @@ class PrivateNetworkFeature(ProgramFeature[TunnelSpec]):
                         "because the change of its private network would cut it off before it is drained\n"
                         f"  next: put {name} into a pool with `purpose: free` for one update, and then into {now.pool}"
                     )
+
+
+def _new_clear_text(old: Fleet, new: Fleet) -> Iterator[tuple[ClusterSpec, str]]:
+    """Name the first hosts with a public `address` in each running cluster without a private network."""
+    for id_ in sorted(old.clusters.keys() & new.clusters.keys()):
+        cluster = new.clusters[id_]
+        was, will = ([one.name for one in fleet.members(id_) if is_public(one.access.address)] for fleet in (old, new))
+        if will and not (was or cluster.private_network):
+            what = f"its traffic to the public addresses of {', '.join(will)} is not encrypted"
+            yield cluster, f"{cluster.name}: {what}, because only a new cluster can get a private network"
 
 
 def _other_tunnel_address(was: HostSpec, now: HostSpec) -> Iterator[str]:

@@ -19,6 +19,7 @@ from metalswarm.features.private_network.files import RULES_UNIT, UNITS
 from metalswarm.features.private_network.plan import FEATURE
 from metalswarm.features.saved_members import members_in, unencrypted_clusters
 from metalswarm.project.pulumi_cli import ask_pulumi
+from metalswarm.settings.codec import pack, unpack
 from metalswarm.settings.load import load_fleet
 from metalswarm.settings.spec import Fleet
 from metalswarm.stored.state import State
@@ -79,10 +80,34 @@ def test_only_a_choice_turns_it_off(cluster: dict[str, Any], has_it: bool) -> No
     assert bool(load(PUBLIC, **cluster).clusters["blue"].private_network) == has_it
 
 
-def test_a_released_cluster_stays_as_it_is_when_it_gets_a_public_host() -> None:
+@pytest.fixture(scope="module")
+def running() -> Collection[str]:
     state = json.loads((Path(__file__).parents[2] / "released/0.6/dev.json").read_text())
-    running = unencrypted_clusters(members_in(State(state)))
-    old, new = load(PRIVATE, running=running), load(PUBLIC, running=running)
+    return unencrypted_clusters(members_in(State(state)))
+
+
+def test_a_released_cluster_gets_its_first_public_address_only_by_choice(running: Collection[str]) -> None:
+    old, new = load(PRIVATE, running=running), unpack(Fleet, pack(load(PUBLIC, running=running)))
+    (refusal,) = FEATURE.refusals(old, new, ())
+    assert "the public addresses of n2 is not encrypted" in refusal
+    assert "`clusters.blue.private_network: false`" in refusal
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "cluster"),
+    [
+        (PRIVATE, PRIVATE | {"ssh": PUBLIC}, {}),
+        (PRIVATE, PUBLIC, {"private_network": False}),
+        (PRIVATE, PUBLIC, {"swarm": {"interface": "eth1"}}),
+        (PUBLIC, PUBLIC, {}),
+    ],
+)
+def test_the_cures_and_an_unchanged_public_cluster_pass(running, before, after, cluster) -> None:
+    assert not [*FEATURE.refusals(load(before, running=running), load(after, running=running, **cluster), ())]
+
+
+def test_the_preview_names_the_chosen_clear_text(running: Collection[str]) -> None:
+    old, new = load(PRIVATE, running=running), load(PUBLIC, running=running, private_network=False)
     assert (new.clusters["blue"].private_network, new.hosts["n1"].access) == (None, old.hosts["n1"].access)
     assert not refusals(membership(old, "blue"), membership(new, "blue"))
     (line,) = FEATURE.describe_services(old, new, {})
