@@ -36,3 +36,18 @@ def test_a_released_cluster_that_gets_a_public_address_stays_without_it(stack: P
     assert TUNNEL not in " ".join(shown.output.split())
     assert "the cluster's ports are closed to strangers" in " ".join(shown.output.split())
     assert set(shown.changes) <= {"create", "same", "update"}, shown.output
+
+
+def test_a_released_cluster_refuses_clear_text_to_a_new_public_host(stack: Project) -> None:
+    file = stack.folder / "inventory/lab.yaml"
+    inventory = yaml.safe_load(file.read_text())
+    inventory["hosts"]["n9"] = {"address": "203.0.113.19", "bmc": "none"}
+    file.write_text(yaml.safe_dump(inventory))
+    file = stack.folder / "Pulumi.dev.yaml"
+    settings = yaml.safe_load(file.read_text())
+    settings["config"]["metalswarm:fleet"]["pools"]["rented"] = {"cluster": "blue", "hosts": ["n9"]}
+    file.write_text(yaml.safe_dump(settings))
+    shown = stack.preview()
+    assert not shown.ok, shown.output
+    assert "the public addresses of n9 is not encrypted" in " ".join(shown.output.split())
+    assert "clusters.blue.private_network: false" in " ".join(shown.output.split())
