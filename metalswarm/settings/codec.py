@@ -93,13 +93,13 @@ def _union_reader(kinds: tuple[Any, ...], items: Callable[[Any], Any]) -> Callab
 
 
 def plain_values(value: Any) -> dict[str, Any]:
-    """Convert a dataclass with all its fields to the values that JSON has."""
-    return dict(json.loads(_text(value)))
+    """Convert a dataclass to the values that JSON has, with all fields that a comparison uses."""
+    return dict(json.loads(_text(value, _compared)))
 
 
 def pack(value: Any) -> str:
     """Convert a dataclass with all its fields to one compressed line."""
-    return base64.b64encode(zlib.compress(_text(value).encode())).decode()
+    return base64.b64encode(zlib.compress(_text(value, fields).encode())).decode()
 
 
 def unpack(kind: type[T], line: str) -> T:
@@ -107,8 +107,13 @@ def unpack(kind: type[T], line: str) -> T:
     return cast(T, _read(kind, json.loads(zlib.decompress(base64.b64decode(line))), fields))
 
 
-def _text(value: Any) -> str:
-    return json.dumps(value, default=lambda each: {item.name: getattr(each, item.name) for item in fields(each)})
+def _text(value: Any, items: Callable[[Any], Any]) -> str:
+    return json.dumps(value, default=lambda one: {item.name: getattr(one, item.name) for item in items(type(one))})
+
+
+@cache
+def _compared(kind: Any) -> list[Any]:
+    return [item for item in fields(kind) if item.compare]
 
 
 @cache

@@ -212,7 +212,7 @@ class ClusterSpec:
     :ivar override: names of waived rules, sorted.
     :ivar workloads: what `WorkloadsModel` reads, without defaults.
     :ivar stacks: by name.
-    :ivar lacks_private_network: it would get one by default, but already runs without.
+    :ivar lacks_private_network: it would get one by default, but already runs without. This is no setting.
     """
 
     id: str
@@ -232,7 +232,7 @@ class ClusterSpec:
     safe_updates: bool = field(default=True, kw_only=True, metadata=LOCAL)
     https: HttpsSpec | None = field(default=None, kw_only=True, metadata=LOCAL)
     private_network: PrivateNetwork | None = field(default=None, kw_only=True, metadata=LOCAL)
-    lacks_private_network: bool = field(default=False, kw_only=True, metadata=LOCAL)
+    lacks_private_network: bool = field(default=False, kw_only=True, compare=False, metadata=LOCAL)
 
     def access_of(self, host: HostFacts) -> Access:
         """Return the access to a host with the address that it has, or had, as a member."""

@@ -17,7 +17,6 @@ from metalswarm.compose.meaning import ReadAs
 from metalswarm.compose.output_cache import OutputCache
 from metalswarm.compose.projects.built_images import tag_built_images
 from metalswarm.compose.projects.program import FIXED_VARIABLES, Reading, find_compose, read_with_compose
-from metalswarm.compose.projects.secret_files import assignments_in
 from metalswarm.compose.source import Dotenv, Fault, Source, read_file, secret_values, unread_override
 from metalswarm.compose.syntax.document import check_aliases, entries, read_document, texts, write_document
 from metalswarm.compose.syntax.variables import escape, substitute
@@ -146,7 +145,7 @@ class _Project:
         self._environment = spec.environment
         self._texts: dict[str, str] = {}
         self._from_files: list[tuple[str, str]] = []
-        self._env_files: list[list[tuple[str, str]]] = []
+        self._env_files: list[str] = []
         self._cut: list[str] = []
         self._emptied: list[str] = []
         self._defaulted: list[str] = []
@@ -175,6 +174,8 @@ class _Project:
         # An external secret may be too long for a variable.
         external = {name for document in self.documents for name in _external_secrets(document)}
         used = {name for text in self._texts.values() for name in re.findall(r"\$\{?(\w+)", text)}
+        # Without braces, the `$` may be a character of a password.
+        used |= {name for text in self._env_files for name in re.findall(r"\$\{(\w+)", text)}
         variables = {name: value for name, value in self._given.items() if name in used or name not in external}
         here = self._root / self.folder
         files = [os.path.relpath(self._root / path, here) for path in self._files]
@@ -215,10 +216,7 @@ class _Project:
             names = sorted(self.dotenv.names) if path == self.dotenv.path else []
             services = {"variables": {"image": "none", "environment": names}, "values": service}
             text = write_document({"services": services})
-            try:
-                named = read_file(self._root / path).decode(errors="replace")
-            except OSError as error:
-                raise SettingsError([f"{path}: cannot be read ({error.strerror})"]) from None
+            named = self._text_of(path)
             variables = {name: value for name, value in self._given.items() if name in named}
             reading = self._run(path, ["-"], variables, text)
             for unset in reading.unset:
@@ -229,6 +227,12 @@ class _Project:
             for reader in services:
                 found = reading.document["services"][reader].get("environment") or {}
                 self._from_files += [(name, value) for name, value in found.items() if value is not None]
+
+    def _text_of(self, env_file: str) -> str:
+        try:
+            return read_file(self._root / env_file).decode("utf-8-sig", "replace")
+        except OSError as error:
+            raise SettingsError([f"{env_file}: cannot be read ({error.strerror})"]) from None
 
     def _follow(self, path: str, base: str) -> None:
         """Read a Compose file and those that it names. Compose would download one that is not on this machine.
@@ -253,7 +257,7 @@ class _Project:
         for _, service in entries(document, "services"):
             # The other texts of the long syntax, such as `required`, name no file.
             env_files = self._paths(base, [*texts(service.get("env_file"))])
-            self._env_files.append([line for file in env_files for line in assignments_in(self._root / file)])
+            self._env_files.append("\n".join(self._text_of(file) for file in env_files if is_file(self._root / file)))
             extends = service.get("extends")
             for file in self._paths(base, extends.get("file") if isinstance(extends, Mapping) else None):
                 self._follow(file, os.path.dirname(file))
@@ -269,7 +273,7 @@ class _Project:
 
     def _paths(self, base: str, written: Any) -> list[str]:
         paths = [one for one in (written if isinstance(written, list) else [written]) if isinstance(one, str)]
-        return [os.path.normpath(os.path.join(base, substitute(text, self.variables))) for text in paths]
+        return [os.path.normpath(os.path.join(base, substitute(text, self._known))) for text in paths]
 
     def unused(self, secret: str, document: Mapping[str, Any]) -> str:
         """Return why the value of a secret would reach no service; empty if it does."""

@@ -35,11 +35,6 @@ def find_secret_files(files: Sequence[Path], environment: Mapping[str, str]) -> 
     return search.secret_files
 
 
-def assignments_in(env_file: Path) -> list[tuple[str, str]]:
-    """Return the names and the values as they are written, in their order; nothing for a missing file."""
-    return _ASSIGNMENT.findall(_content(env_file).decode("utf-8-sig", "replace"))
-
-
 class _Search:
     def __init__(self, variables: Mapping[str, str]) -> None:
         self.secret_files: set[Path] = set()
@@ -50,7 +45,7 @@ class _Search:
         given = set(self._variables)
         for env_file in env_files or [directory / ".env"]:
             self.secret_files.add(env_file)
-            for name, value in assignments_in(env_file):
+            for name, value in _ASSIGNMENT.findall(_content(env_file).decode("utf-8-sig", "replace")):
                 if name not in given:  # the last assignment wins
                     self._variables[name] = substitute(value, self._variables)
         for file in files:

@@ -9,6 +9,7 @@ from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.meaning import ReadAs
 from metalswarm.compose.source import Dotenv, Fault
 from metalswarm.compose.syntax.document import Text, entries, texts
+from metalswarm.compose.syntax.variables import substitute
 from metalswarm.compose.translating.translated import Translated
 from metalswarm.settings.sections.docker import DockerStackSpec
 
@@ -23,6 +24,7 @@ PASSWORD = re.compile(rf"({_CREDENTIAL})\d*(?=_|$)(?!.*_({_PROPERTY})(_|$))", re
 """Finds the names of variables that hold a credential. A later word may say that one only describes a credential."""
 
 _WITH_DEFAULT = re.compile(r"\$\{(\w+)(:?)-(?=\$\{?(\w+)|[^}])")
+_ASSIGNMENT = re.compile(r"\s*(?:export\s+)?(?P<name>[\w.-]+)\s*[=:](?P<value>.*)")
 _SECTIONS = ("configs", "include", "name", "networks", "secrets", "services", "version", "volumes")
 # Servers that filter or log by the client's address: FTP, SSH, mail, DNS, HTTPS, syslog and SIP.
 _ADDRESS_MATTERS = frozenset((21, 22, 25, 53, 110, 143, 443, 465, 514, 587, 601, 853, 993, 995, 5060, 5061, 6514))
@@ -38,19 +40,28 @@ def default_passwords(
     documents: Sequence[Mapping[str, Any]],
     values: Mapping[str, str],
     dotenv: Dotenv,
-    env_files: Iterable[Sequence[tuple[str, str]]] = (),
+    env_files: Iterable[str] = (),
 ) -> set[str]:
     """Return the passwords that get their default, as in a new clone or after a typing error in `.env`.
 
-    :param env_files: for each service, the names and written values in these files. A line can use earlier ones.
+    :param env_files: for each service, the text of these files.
     """
     if dotenv.exists and not dotenv.names:
         return set()
     uses = [("", str(text), values) for text in texts([*documents])]
     uses += [(key, text, values) for key, text in _assignments(documents)]
-    uses += [(*line, {**dict(lines[:at]), **values}) for lines in env_files for at, line in enumerate(lines)]
+    uses += [use for text in env_files for use in _lines(text, values)]
     defaulted = ((key, name) for key, text, known in uses for name in _with_default([text], known))
     return {name for key, name in defaulted if PASSWORD.search(key) or PASSWORD.search(name)}
+
+
+def _lines(env_file: str, values: Mapping[str, str]) -> Iterator[tuple[str, str, Mapping[str, str]]]:
+    """Yield the name that each line assigns, the line, and the variables that it can use, also of earlier lines."""
+    for line in env_file.splitlines():
+        assigned = _ASSIGNMENT.match(line)
+        yield assigned["name"] if assigned else "", line, values
+        if assigned:
+            values = {assigned["name"]: substitute(assigned["value"].strip("\"' "), values), **values}
 
 
 def refuse_defaults(names: Collection[str], dotenv: Dotenv, read_as: ReadAs | None) -> Iterator[Fault]:

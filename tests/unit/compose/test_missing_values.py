@@ -34,14 +34,26 @@ def test_the_name_in_the_container_shows_a_password_too(tmp_path, given):
     assert "so DB would get the default" in problem
 
 
-@pytest.mark.parametrize("given", ["db.env", "[db.env]", "[{path: db.env, required: true}]"])
+@pytest.mark.parametrize("given", ["db.env", "['${PWD}/db.env']", "[{path: db.env, required: true}]"])
 @pytest.mark.parametrize(
     ("line", "name"),
-    [("POSTGRES_PASSWORD=${DB:-changeme}", "DB"), ('export PASSWORD="${PASSWORD:-changeme}"\r', "PASSWORD")],
+    [
+        ("POSTGRES_PASSWORD=${DB:-changeme}", "DB"),
+        ('export PASSWORD="${PASSWORD:-changeme}"\r', "PASSWORD"),
+        ("spring.datasource.password=${DB:-changeme}", "DB"),
+        ("DB=${UNSET:-}\nPASSWORD=${DB:-changeme}", "DB"),
+        ('OPTIONS="a #1\n${DB_PASSWORD:-changeme}"', "DB_PASSWORD"),
+    ],
 )
 def test_a_default_password_in_an_env_file_is_refused(tmp_path, given, line, name):
     (problem,) = refusals(tmp_path, {"compose.yaml": db(f"env_file: {given}"), "db.env": f"TZ=UTC\n{line}\n"})
     assert f"there is no shop/.env, so {name} would get the default" in problem
+
+
+def test_a_password_without_a_value_in_an_env_file_is_named(tmp_path):
+    files = {"compose.yaml": db("env_file: db.env"), "db.env": "PASSWORD=${DB_PASSWORD}", ".env": "TZ=UTC"}
+    (problem,) = refusals(tmp_path, files)
+    assert "no value for DB_PASSWORD in shop/.env" in problem
 
 
 @pytest.mark.parametrize(

@@ -15,6 +15,7 @@ from typer.testing import CliRunner
 from metalswarm.cli import init
 from metalswarm.cli.validate import app
 from metalswarm.cluster.quorum import membership, refusals
+from metalswarm.commands.review.quiet_settings import describe_quiet_settings
 from metalswarm.features.private_network.files import RULES_UNIT, UNITS
 from metalswarm.features.private_network.plan import FEATURE
 from metalswarm.features.saved_members import members_in, unencrypted_clusters
@@ -104,6 +105,12 @@ def test_a_released_cluster_gets_its_first_public_address_only_by_choice(running
 )
 def test_the_cures_and_an_unchanged_public_cluster_pass(running, before, after, cluster) -> None:
     assert not [*FEATURE.refusals(load(before, running=running), load(after, running=running, **cluster), ())]
+
+
+def test_the_choice_of_what_already_runs_is_no_changed_setting(running: Collection[str]) -> None:
+    unasked, chosen = load(PUBLIC, running=running), load(PUBLIC, running=running, private_network=False)
+    assert unasked == chosen
+    assert not [*describe_quiet_settings(unasked, chosen, alone=True)]
 
 
 def test_the_preview_names_the_chosen_clear_text(running: Collection[str]) -> None:
