@@ -16,11 +16,12 @@ from metalswarm.features.contract import FeatureChange
 from metalswarm.features.host import change_features
 from metalswarm.features.images.plan import FEATURE
 from metalswarm.features.watchdog.plan import SCRIPT as WATCHDOG
+from metalswarm.model.service import Service
 from metalswarm.swarm.image_supply.prefetch import ImageMissing, image_before_move
 from tests.lab.fleets import Rack, reinstall_all, together
 from tests.lab.labs import small_lab, ssh
 from tests.lab.test_limited_registry import Registry, digest_of
-from tests.unit.swarm.test_advice import node, service
+from tests.unit.swarm.test_advice import node
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.modern_hosts]
@@ -162,13 +163,14 @@ def publish_index(registry):
 @pytest.mark.parametrize("has_index", [False, True])
 def test_an_image_keeps_its_digest_between_the_stores_during_a_rate_limit(rack, registry, monkeypatch, has_index):
     digest = publish_index(registry) if has_index else digest_of(registry.files["/v2/db/manifests/1"])
-    image, entry = f"{rack.lab.spec.mirror_address}:5000/db:1@{digest}", service("db")
-    entry["Spec"]["TaskTemplate"]["ContainerSpec"] = {"Image": image}
+    image = f"{rack.lab.spec.mirror_address}:5000/db:1@{digest}"
+    template = {"ContainerSpec": {"Image": image}}
+    service = Service("db", {"Name": "db", "TaskTemplate": template, "Mode": {"Replicated": {"Replicas": 1}}})
 
     def move(source, target):
         rack.docker(target, "system", "prune", "--all", "--force")
         rack.want(HOSTS)
-        image_before_move(rack.ctx, entry, node(source), node(target), runs=True)
+        image_before_move(rack.ctx, service, node(source), node(target), runs=True)
         assert rack.docker(target, "run", "--pull=never", "--network=none", image, "echo", "runs") == "runs"
 
     rack.docker("n1", "pull", image)
