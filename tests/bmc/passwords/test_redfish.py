@@ -12,7 +12,6 @@ from metalswarm.bmc.password_journal import begun
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.stored.bmc_passwords import spell
 from tests.bmc.passwords.locking import NEW, OLD, Bench, LockingRedfish
-from tests.waiting import wait_for
 
 
 @pytest.fixture
@@ -108,12 +107,21 @@ def test_an_answer_that_never_comes_is_found_out_by_a_login(bench: Bench, action
     assert bench.bmc.wrong <= 1
 
 
-def test_a_password_that_comes_true_too_late_is_not_forgotten(bench: Bench) -> None:
+def test_a_password_that_comes_true_too_late_is_not_forgotten(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
     """It is the old one when it is asked for at first: what is said of it then must not be what stands for good."""
-    bench.bmc.behaviour.applies_after = 1.5  # of the clock's six seconds, which are one and a half
+    bench.bmc.behaviour.applies_after = 3600
+    keep_password = bench.bmc._keep_password
+
+    def apply_after_the_undo(path, request):
+        reply = keep_password(path, request)
+        if request.body["Password"] == OLD:
+            bench.bmc.set_password(NEW)
+        return reply
+
+    monkeypatch.setattr(bench.bmc, "_keep_password", apply_after_the_undo)
     with suppress(BmcError):
         bench.change()
-    wait_for("the new password has come true", lambda: bench.bmc.password_now() == NEW)
+    assert bench.bmc.password_now() == NEW
     bench.bmc.behaviour.applies_after = 0
     assert not bench.bmc.locked
     if bench.records.read(bench.address) is None:
