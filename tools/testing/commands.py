@@ -74,7 +74,7 @@ def run_tests(
     if "quick" in suites:
         _quick(run)
     if "integration" in suites:
-        _integration(run, started + minutes * 60 if minutes and "long" not in suites else None)
+        _integration(run, None if "long" in suites else minutes, started)
     if "long" in suites:
         _long(run, folder, minutes, started if suites == SUITES else None, only_due=only_due)
     results = run.results if minutes else counting_flaky(run.results)
@@ -176,8 +176,9 @@ def _quick_checks() -> list[Check]:
     ]
 
 
-def _integration(run: Run, until: float | None) -> None:
-    """Run the tests with other programs, then the engine and lab tests that end before `until`."""
+def _integration(run: Run, minutes: float | None, since: float) -> None:
+    """Run the tests with other programs, then the engine and lab tests that end within the time budget."""
+    until = since + minutes * 60 if minutes else None
     say(
         "Missing Debian packages are installed and stay: the lab's, Chromium, dnsmasq-base, nftables, "
         "restic, rsync and openssh-server."
